@@ -95,7 +95,7 @@ func migrateUp(path string) error {
 // TestMigrate has three machines run golang-migrate at the same time, each under leasehold run.
 func TestMigrate(t *testing.T) {
 	dir := t.TempDir()
-	leasehold, path := filepath.Join(dir, "leasehold"), filepath.Join(dir, "app.db")
+	leasehold, path := filepath.Join(dir, "leasehold.exe"), filepath.Join(dir, "app.db")
 	out, err := exec.Command("go", "build", "-C", "../..", "-o", leasehold, "./cmd/leasehold").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	self, err := os.Executable()

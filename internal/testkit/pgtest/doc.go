@@ -1,4 +1,4 @@
-// Package pgtest starts private PostgreSQL servers for tests, on Linux. They are real servers. Their standbys can lag,
+// Package pgtest starts private PostgreSQL servers for tests. They are real servers. Their standbys can lag,
 // be promoted and be rewound, and every server can be killed or stopped at any time.
 //
 // It uses the installed programs. If there are none, tests are skipped, or fail if LEASEHOLD_POSTGRES_REQUIRED=1 is

@@ -1,5 +1,3 @@
-//go:build linux
-
 package pgtest
 
 import (
@@ -60,12 +58,8 @@ func (s *Server) follow(address, name string) error {
 	if err := os.WriteFile(signal, nil, 0o600); err != nil {
 		return err
 	}
-	if as, err := account(); err != nil {
+	if err := giveToServer(signal); err != nil {
 		return err
-	} else if as != nil {
-		if err := os.Chown(signal, int(as.Uid), int(as.Gid)); err != nil {
-			return err
-		}
 	}
 	return s.configure(fmt.Sprintf("primary_conninfo = 'host=%s port=%s user=postgres application_name=%s sslmode=disable connect_timeout=5'\n"+
 		"recovery_target_timeline = 'latest'", host, port, name))

@@ -1,5 +1,3 @@
-//go:build linux
-
 package pgtest
 
 import (
@@ -9,25 +7,25 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sys/unix"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/freeze"
 )
 
 // Server is a private server. Its methods must not be called concurrently.
 type Server struct {
-	data string // its data folder; the log is beside it
-	port int
-	cmd  *exec.Cmd // nil: the server is stopped
+	data    string // its data folder; the log is beside it
+	port    int
+	running *instance // nil: the server is stopped
+	frozen  []int     // the pids that Freeze has suspended
 }
 
 // settings make the server start fast. It may lose data in a power failure, but not in a crash.
@@ -37,7 +35,6 @@ unix_socket_directories = ''
 fsync = off
 shared_buffers = 16MB
 max_connections = 200
-dynamic_shared_memory_type = mmap	# nothing is left behind in /dev/shm
 wal_log_hints = on	# for pg_rewind
 wal_keep_size = 512MB
 max_wal_size = 2GB
@@ -64,17 +61,6 @@ func need(t testing.TB) {
 	}
 }
 
-var common = sync.OnceValues(func() (*Server, error) { return create(nil) })
-
-// shared returns the connection string of a server that is started once, and ends with the process.
-func shared(t testing.TB) string {
-	t.Helper()
-	need(t)
-	s, err := common()
-	require.NoError(t, err)
-	return s.DSN()
-}
-
 func create(more []string) (*Server, error) {
 	s, err := newServer()
 	if err != nil {
@@ -83,7 +69,7 @@ func create(more []string) (*Server, error) {
 	if err := run("initdb", "-D", s.data, "--no-sync", "--no-locale", "-E", "UTF8", "-U", "postgres", "-A", "trust"); err != nil {
 		return nil, err
 	}
-	if err := s.configure(settings + strings.Join(more, "\n")); err != nil {
+	if err := s.configure(settings + systemSettings + strings.Join(more, "\n")); err != nil {
 		return nil, err
 	}
 	return s, s.begin()
@@ -147,25 +133,19 @@ const startLimit = 2 * time.Minute
 
 // Up starts a stopped server, and waits until it accepts connections.
 func (s *Server) Up() error {
-	cmd, err := command("postgres", "-D", s.data, "-p", strconv.Itoa(s.port))
-	if err != nil {
-		return err
-	}
 	log, err := os.OpenFile(s.data+".log", os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
+	if s.running, err = launch(s.data, s.port, log); err != nil {
 		return err
 	}
-	s.cmd = cmd
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		if err = s.ping(); err == nil {
 			return nil
 		}
-		if s.ended() || time.Since(began) > startLimit {
+		if s.running.ended() || time.Since(began) > startLimit {
 			return errors.Join(fmt.Errorf("the server does not start: %w\n%s", err, s.Log()), s.Kill())
 		}
 	}
@@ -176,13 +156,6 @@ func (s *Server) ping() error {
 	defer cancel()
 	_, err := s.Ask(ctx, "SELECT ''")
 	return err
-}
-
-// ended reports whether the server's main process has ended. It leaves the exit status for Wait.
-func (s *Server) ended() bool {
-	var info unix.Siginfo
-	err := unix.Waitid(unix.P_PID, s.cmd.Process.Pid, &info, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil)
-	return err != nil || info.Signo != 0
 }
 
 // Log returns the end of the server's log.
@@ -217,71 +190,46 @@ func (s *Server) Ask(ctx context.Context, statement string) (answer string, err 
 }
 
 // Stop stops the server in an orderly way: it first sends everything to its standbys.
-func (s *Server) Stop() error { return s.end(syscall.SIGINT) }
+func (s *Server) Stop() error { return s.end((*instance).stop) }
 
 // Kill ends all of the server's processes at once, like a crash.
-func (s *Server) Kill() error {
-	if s.cmd == nil {
-		return nil
-	}
-	for { // a new server does not start while a process of the old one exists
-		found, err := s.signal(syscall.SIGKILL)
-		if err != nil {
-			return err
-		}
-		if !found {
-			return s.end(syscall.SIGKILL)
-		}
-		time.Sleep(time.Millisecond)
-	}
-}
+func (s *Server) Kill() error { return s.end((*instance).kill) }
 
-func (s *Server) end(by syscall.Signal) error {
-	if s.cmd == nil {
+func (s *Server) end(how func(*instance) error) error {
+	if s.running == nil {
 		return nil
 	}
-	_ = s.cmd.Process.Signal(by)
-	_ = s.cmd.Wait() // the status only says how it was ended
-	s.cmd = nil
+	if err := how(s.running); err != nil {
+		return err
+	}
+	s.running, s.frozen = nil, nil
 	return nil
 }
 
 // Freeze suspends all of the server's processes. The server still accepts connections, but does not answer.
 func (s *Server) Freeze() error {
-	_, err := s.signal(syscall.SIGSTOP)
-	return err
+	for more := s.running != nil; more; { // a process may have started another one meanwhile
+		pids, err := s.running.processes()
+		if err != nil {
+			return err
+		}
+		more = false
+		for _, pid := range pids {
+			if !slices.Contains(s.frozen, pid) {
+				_ = freeze.Process(pid) // the process may have ended
+				s.frozen, more = append(s.frozen, pid), true
+			}
+		}
+	}
+	return nil
 }
 
 // Thaw continues a frozen server.
-func (s *Server) Thaw() error {
-	_, err := s.signal(syscall.SIGCONT)
-	return err
-}
-
-// signal sends a signal to all of the server's processes, including new ones. It reports whether there were any.
-func (s *Server) signal(sig syscall.Signal) (found bool, err error) {
-	data, err := os.Stat(s.data)
-	if err != nil {
-		return false, err
+func (s *Server) Thaw() {
+	for _, pid := range s.frozen {
+		_ = freeze.Thaw(pid)
 	}
-	reached := map[string]bool{}
-	for more := true; more; {
-		more = false
-		all, err := filepath.Glob("/proc/[0-9]*")
-		if err != nil {
-			return found, err
-		}
-		for _, proc := range all {
-			cwd, err := os.Stat(filepath.Join(proc, "cwd"))
-			if err != nil || reached[proc] || !os.SameFile(cwd, data) {
-				continue
-			}
-			pid, _ := strconv.Atoi(filepath.Base(proc))
-			_ = syscall.Kill(pid, sig) // the process may have ended
-			reached[proc], more, found = true, true, true
-		}
-	}
-	return found, nil
+	s.frozen = nil
 }
 
 func (s *Server) remove() error {

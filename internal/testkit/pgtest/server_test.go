@@ -1,9 +1,8 @@
-//go:build linux
-
 package pgtest
 
 import (
 	"context"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -50,7 +49,7 @@ func TestReplication(t *testing.T) {
 	defer cancel()
 	_, err := b.Ask(ctx, "SELECT ''")
 	require.ErrorIs(t, err, context.DeadlineExceeded)
-	require.NoError(t, b.Thaw())
+	b.Thaw()
 	ask(t, b, "SELECT ''")
 
 	require.NoError(t, b.Promote())
@@ -70,7 +69,7 @@ func TestKilled(t *testing.T) {
 	if file := os.Getenv(childVar); file != "" {
 		s := Start(t)
 		require.NoError(t, s.Freeze())
-		require.NoError(t, os.WriteFile(file+".new", []byte(s.data), 0o600))
+		require.NoError(t, os.WriteFile(file+".new", []byte(s.data+"\n"+s.Address()), 0o600))
 		require.NoError(t, os.Rename(file+".new", file))
 		select {}
 	}
@@ -78,22 +77,23 @@ func TestKilled(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "data")
 	child := exec.Command(os.Args[0], "-test.run=^TestKilled$")
 	child.Env = append(os.Environ(), childVar+"="+file)
-	var data string
+	var data, address string
 	require.NoError(t, child.Start())
 	require.Eventually(t, func() bool {
 		text, err := os.ReadFile(file)
-		data = string(text)
+		data, address, _ = strings.Cut(string(text), "\n")
 		return err == nil
 	}, time.Minute, 10*time.Millisecond)
+	conn, err := net.Dial("tcp", address)
+	require.NoError(t, err)
+	defer conn.Close()
 	require.NoError(t, child.Process.Kill())
 	_ = child.Wait()
 	require.Eventually(t, func() bool {
 		_, err := os.Stat(filepath.Dir(data))
 		return os.IsNotExist(err)
 	}, time.Minute, 10*time.Millisecond, "the server's files are removed")
-	all, _ := filepath.Glob("/proc/[0-9]*/cmdline")
-	for _, file := range all {
-		line, _ := os.ReadFile(file)
-		assert.NotContains(t, strings.ReplaceAll(string(line), "\x00", " "), data, "the server's processes have ended")
-	}
+	require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
+	_, err = conn.Read(make([]byte, 1))
+	assert.NotErrorIs(t, err, os.ErrDeadlineExceeded, "the connection ends with the server")
 }

@@ -2,7 +2,10 @@ package pgtest
 
 import (
 	"os"
+	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // Environment variables.
@@ -17,8 +20,14 @@ func Shared(t testing.TB) string {
 	if dsn := os.Getenv(dsnVar); dsn != "" {
 		return dsn
 	}
-	return shared(t)
+	need(t)
+	s, err := common()
+	require.NoError(t, err)
+	return s.DSN()
 }
+
+// common is a server that is started once, and ends with the process.
+var common = sync.OnceValues(func() (*Server, error) { return create(nil) })
 
 // skip skips a test that cannot have a server, or fails it if PostgreSQL is required.
 func skip(t testing.TB, err error) {

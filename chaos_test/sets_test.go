@@ -77,7 +77,7 @@ func TestSetsUnderKills(t *testing.T) {
 	})
 }
 
-// killHolders runs three processes. For each kind of lock it kills a holder with SIGKILL, starts another process, and
+// killHolders runs three processes. For each kind of lock it kills a holder, starts another process, and
 // waits until the name has a new holder. It returns the last sighting of each guard.
 func killHolders(t *testing.T, address string) []sighting {
 	reports, sink, err := os.Pipe() // a write of one line is atomic
@@ -105,9 +105,10 @@ func killHolders(t *testing.T, address string) []sighting {
 	}()
 	guards, lines := map[string]sighting{}, bufio.NewScanner(reports)
 	await := func(wanted func(sighting) bool) (s sighting) {
-		require.NoError(t, reports.SetReadDeadline(time.Now().Add(time.Minute)))
-		for since := onBoot(0)(); s.From < since || !wanted(s); guards[s.Owner] = s {
-			require.True(t, lines.Scan(), "nobody gets the lock: %v", lines.Err())
+		// Pipes have no deadlines on Windows. This line is not JSON, so it fails the test.
+		defer time.AfterFunc(time.Minute, func() { fmt.Fprintln(sink, "nobody gets the lock") }).Stop()
+		for since := sinceBoot(); s.From < since || !wanted(s); guards[s.Owner] = s {
+			require.True(t, lines.Scan(), lines.Err())
 			require.NoError(t, json.Unmarshal(lines.Bytes(), &s), lines.Text())
 		}
 		return s

@@ -16,8 +16,8 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sys/unix"
 
+	"github.com/aaravsoft/leasehold/internal/testkit/freeze"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/mutex"
@@ -96,15 +96,12 @@ func staleCommits(t *testing.T, driver, dsn string, fenced bool) {
 		require.NoError(t, err)
 		require.True(t, answers.Scan())
 		require.Equal(t, "read", answers.Text())
-		var status unix.WaitStatus
-		_, err = unix.Wait4(cmd.Process.Pid, &status, unix.WUNTRACED, nil)
-		require.NoError(t, err)
-		require.True(t, status.Stopped())
+		require.NoError(t, freeze.Process(cmd.Process.Pid))
 
 		require.NoError(t, w.work(context.Background(), true, func() {}), "the next holder can work")
 		_, err = fmt.Fprintln(in, "go on")
 		require.NoError(t, err)
-		require.NoError(t, cmd.Process.Signal(unix.SIGCONT))
+		require.NoError(t, freeze.Thaw(cmd.Process.Pid))
 		require.True(t, answers.Scan())
 		if fenced {
 			assert.Equal(t, "lost", answers.Text())
@@ -175,7 +172,7 @@ func (w *writer) work(ctx context.Context, fenced bool, pause func()) error {
 	})
 }
 
-// writerProcess adds an entry for each order, and stops itself before the commit.
+// writerProcess adds an entry for each order, and waits for another one before the commit.
 func writerProcess(what, dsn, table string) error {
 	driver, fenced, _ := strings.Cut(what, " ")
 	w, err := newWriter(driver, dsn, table, 300*time.Millisecond)
@@ -187,8 +184,7 @@ func writerProcess(what, dsn, table string) error {
 	for orders.Scan() {
 		err := w.work(context.Background(), fenced == "true", func() {
 			fmt.Println("read")
-			_ = unix.Kill(os.Getpid(), unix.SIGSTOP)
-			orders.Scan() // the kernel may take a moment to stop all threads
+			orders.Scan()
 		})
 		switch {
 		case err == nil:

@@ -17,11 +17,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sys/unix"
 
 	"github.com/aaravsoft/leasehold/chaos_test/check"
 	"github.com/aaravsoft/leasehold/chaos_test/history"
 	"github.com/aaravsoft/leasehold/internal/sharecount"
+	"github.com/aaravsoft/leasehold/internal/testkit/freeze"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store/sqlite"
 )
@@ -60,11 +60,7 @@ const processMargin = 350 * time.Millisecond
 
 // onBoot returns the clock that all processes of a machine share. It counts from a time that the parent sets.
 func onBoot(start time.Duration) func() time.Duration {
-	return func() time.Duration {
-		var ts unix.Timespec
-		_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts) // never fails for a clock that exists
-		return time.Duration(ts.Nano()) - start
-	}
+	return func() time.Duration { return sinceBoot() - start }
 }
 
 // child uses locks until the run is over.
@@ -117,7 +113,7 @@ func (r fileResource) write(g *history.Guard) {
 		return
 	}
 	defer f.Close()
-	if unix.Flock(int(f.Fd()), unix.LOCK_EX) != nil {
+	if lockFile(f) != nil {
 		return
 	}
 	var greatest [8]byte
@@ -159,14 +155,14 @@ func (h *herd) spawn() {
 
 // stop freezes a process for a while.
 func (h *herd) stop(name string, d time.Duration) {
-	proc := h.procs[name].Process
-	require.NoError(h.t, proc.Signal(unix.SIGSTOP))
+	pid := h.procs[name].Process.Pid
+	require.NoError(h.t, freeze.Process(pid))
 	e := history.Event{Kind: history.Fault, Client: name, ID: h.rec.NextID(), Detail: "stopped"}
 	h.rec.Add(e)
 	time.Sleep(d)
 	e.Kind = history.Heal
 	h.rec.Add(e)
-	require.NoError(h.t, proc.Signal(unix.SIGCONT))
+	require.NoError(h.t, freeze.Thaw(pid))
 }
 
 // kill kills a process, and starts another one.
@@ -206,7 +202,7 @@ func TestProcesses(t *testing.T) {
 	t.Parallel() // with the runs on SQL servers, because both mostly wait
 	t.Run("SAF-05 processes are stopped and killed while they hold locks", func(t *testing.T) {
 		dir := t.TempDir()
-		start := onBoot(0)()
+		start := sinceBoot()
 		wall := time.Now()
 		now := onBoot(start)
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "start"), binary.BigEndian.AppendUint64(nil, uint64(start)), 0o600))

@@ -172,7 +172,7 @@ func (s *pgServers) faults() []fault {
 		s.change("a server hangs", longest, func(rng *rand.Rand) func() {
 			node := s.nodes[rng.IntN(len(s.nodes))]
 			s.must(node.Freeze())
-			return func() { s.must(node.Thaw()) }
+			return node.Thaw
 		}),
 	)
 	if len(s.nodes) == 1 {

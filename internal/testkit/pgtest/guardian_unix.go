@@ -1,0 +1,43 @@
+//go:build unix
+
+package pgtest
+
+import (
+	"os/exec"
+	"syscall"
+)
+
+// removeScript is a shell script that removes the servers in the given data folders, and the folders. All processes of
+// a server have its data folder as their working directory. The script kills them, so it also has to remove their
+// segment of System V memory.
+const removeScript = `working_in() {
+	[ -e /proc/self/cwd ] || { lsof -t -a -d cwd "$1"; return; }
+	for p in /proc/[0-9]*; do
+		if [ "$p/cwd" -ef "$1" ]; then echo "${p#/proc/}"; fi
+	done
+}
+remove() {
+	for data in "$@"; do
+		for try in 1 2 3 4 5 6 7 8 9; do
+			found=$(working_in "$data")
+			[ "$found" ] || break
+			kill -9 $found
+			sleep 0.05
+		done
+		if [ -e "$data/postmaster.pid" ]; then set -- $(sed -n 7p "$data/postmaster.pid"); ipcrm -m "$2"; fi
+		rm -rf "$data" "$data.log"
+	done
+}
+`
+
+// guardian returns a command that waits for the end of its input, and then removes dir with all its servers.
+func guardian(dir string) *exec.Cmd {
+	cmd := exec.Command("sh", "-c", removeScript+`read -r _; remove "$0"/*.data; rm -rf "$0"`, dir)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	return cmd
+}
+
+// remove removes a server and its files.
+func remove(data string) error {
+	return exec.Command("sh", "-c", removeScript+`remove "$0"`, data).Run()
+}
