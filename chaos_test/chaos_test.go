@@ -92,7 +92,7 @@ func TestOneNode(t *testing.T) {
 		open  func(p profile, seed uint64) *oneNode
 	}{
 		{"memory", nil, func(p profile, seed uint64) *oneNode { return newOneNode(memory.New(), seed, p.clients) }},
-		{"locked rows", []string{check.Kept}, func(p profile, seed uint64) *oneNode { return newLocking("", p, seed) }},
+		{"locked rows", []string{check.Kept, check.Passed}, func(p profile, seed uint64) *oneNode { return newLocking("", p, seed) }},
 	} {
 		t.Run(tables.name, func(t *testing.T) {
 			var branches []map[string]int
@@ -111,6 +111,21 @@ func TestOneNode(t *testing.T) {
 			sometimes(t, branches, tables.never...)
 		})
 	}
+}
+
+// TestPassingOn gives each client several workers with short holds of one name, so that faults meet locks that go from
+// one worker to the next.
+func TestPassingOn(t *testing.T) {
+	passed := 0
+	for seed := *seedFlag; seed < *seedFlag+uint64(*seedsFlag); seed++ {
+		p := usual()
+		p.clients, p.workers, p.names, p.burst, p.work = 2, 4, 1, 0, 0.005
+		p.duration, p.quiet = p.duration/4, 300*time.Millisecond
+		h, l := inBubble(t, p, seed, func() topology { return newOneNode(memory.New(), seed, p.clients) })
+		report(t, command("TestPassingOn", usual(), seed), h, judge(t, h, p, l))
+		passed += check.Branches(h)[check.Passed]
+	}
+	assert.Positive(t, passed)
 }
 
 // TestClockStep moves the store's clock ahead by more than the margin. Then two holders are possible, as documented.

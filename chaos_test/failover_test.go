@@ -23,7 +23,7 @@ func TestGroup(t *testing.T) {
 		never := []string{
 			"a lock was broken by an operator",            // no operator in these runs
 			"a guard was lost: another owner had the row", // all nodes have the row until trust ends
-			check.Kept,
+			check.Kept, check.Passed,
 		}
 		var branches []map[string]int
 		for seed := *seedFlag; more(seed, branches, never...); seed++ {

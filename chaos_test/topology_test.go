@@ -104,6 +104,12 @@ func overLine[T any](l *line, call func() (T, error)) (T, error) {
 
 func (l *line) Unwrap() store.Store { return l.inner }
 
+// Passes implements [store.Passer] if the store inside does.
+func (l *line) Passes(st store.Store) bool {
+	inner, ok := l.inner.(store.Passer)
+	return ok && st == l && inner.Passes(l.inner)
+}
+
 func (l *line) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
 	return overLine(l, func() (store.Lease, error) { return l.inner.Acquire(ctx, c) })
 }

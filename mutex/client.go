@@ -28,6 +28,7 @@ type Client struct {
 	renewer  *heartbeat.Renewer
 	cleaner  *tenure.Cleaner
 	places   bool               // the store keeps places in line
+	passes   bool               // the store can pass a name from one owner to the next
 	finishes bool               // the store can keep a name closed after Unlock
 	fencer   store.Fencer       // nil: the store is none
 	surveyor store.Surveyor     // likewise
@@ -82,6 +83,9 @@ func newClient(st store.Store, cfg Config, read func() clock.Instant) (*Client, 
 	}
 	if q, ok := store.As[store.Queuer](st); ok {
 		c.places = q.Queues()
+	}
+	if p, ok := st.(store.Passer); ok {
+		c.passes = p.Passes(st)
 	}
 	_, c.finishes = store.As[store.Finisher](st)
 	c.listener.store, _ = store.As[store.Notifier](st)

@@ -133,6 +133,20 @@ func TestWaitingIsFair(t *testing.T) {
 		assert.Less(t, share, 1.5, "%v", shares(grants, 8))
 	})
 
+	t.Run("processes that pass a lock on still take turns", func(t *testing.T) {
+		const duration, work = 10 * time.Second, 10 * time.Millisecond
+		grants := simulate(t, duration, func(w *world) {
+			for i := range 4 {
+				c := w.client(&wire{passes: true})
+				w.loop(i, c, work)
+				w.loop(i, c, work)
+			}
+		})
+		assert.Greater(t, len(grants), int(duration/(work+2*roundTrip)), "more than releases would allow")
+		assert.Less(t, spread(shares(grants, 4)), 1.5, "%v", shares(grants, 4))
+		assert.Less(t, worst(grants), time.Second)
+	})
+
 	t.Run("hanging calls, lost answers, and a client that ignores places", func(t *testing.T) {
 		for _, work := range []time.Duration{20 * time.Millisecond, time.Second} {
 			duration := long(5*time.Minute, 20*time.Minute)

@@ -142,7 +142,8 @@ func (h *heldLock) leaveClient(tell func(*nameQueue, *heldLock)) {
 	c.signalChange()
 }
 
-// release deletes the row, or leaves it for the minimum hold. The guard calls it after its context has ended.
+// release deletes the row, passes it on, or leaves it for the minimum hold. The guard calls it after its context has
+// ended.
 func (h *heldLock) release(ctx context.Context) error {
 	s, t := h.control.State(), h.tenure
 	within, minHold := time.Duration(0), h.minHold // after a loss one attempt, since no caller waits for the answer
@@ -152,7 +153,13 @@ func (h *heldLock) release(ctx context.Context) error {
 	if h.unused.Load() || h.reopen && s.WorkErr != nil {
 		minHold = 0
 	}
-	row, err := t.Release(within, minHold)
+	var row store.Lease
+	var err error
+	if began := time.Now(); s.Loss != nil || minHold > 0 {
+		row, err = t.Release(within, minHold)
+	} else if !h.passOn(within / 5) {
+		row, err = t.Release(max(within-time.Since(began), within/2), 0)
+	}
 	if t.Doubtful() || t.Unreleased() {
 		h.client.cleaner.Adopt(t, err)
 	}
@@ -160,6 +167,19 @@ func (h *heldLock) release(ctx context.Context) error {
 		return &LostError{Reason: guard.ReasonFor(t.Claim().Owner, row), Err: err}
 	}
 	return err
+}
+
+// passOn gives the row to the next caller of this process, if there is one, and reports whether it did so within limit.
+// That takes one commit instead of two. The queue takes up the grant when this lock counts as released.
+func (h *heldLock) passOn(limit time.Duration) bool {
+	c := h.client
+	if !c.passes {
+		return false
+	}
+	c.mu.Lock()
+	successor, waited := c.queues[h.name()].successor(h)
+	c.mu.Unlock()
+	return successor != nil && h.tenure.PassTo(successor, waited, limit)
 }
 
 func (h *heldLock) name() string { return h.tenure.Claim().Name }

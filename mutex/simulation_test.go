@@ -75,6 +75,7 @@ func simulate(t *testing.T, duration time.Duration, f func(w *world)) []grant {
 type wire struct {
 	w       *world
 	foreign bool         // the client ignores places
+	passes  bool         // the store passes names on, unlike SQL Server
 	hangs   float64      // this share of the statements hangs for 1.5 s, half of them before they are executed
 	loses   float64      // this share of the answers is lost
 	lies    float64      // this share of the surveys calls all names free, and each of them twice
@@ -86,6 +87,9 @@ const hang = 1500 * time.Millisecond
 
 // Queues implements store.Queuer.
 func (c *wire) Queues() bool { return !c.foreign }
+
+// Passes implements store.Passer.
+func (c *wire) Passes(store.Store) bool { return c.passes }
 
 func send[T any](c *wire, statement func() (T, error)) (T, error) {
 	c.w.calls.Add(1)

@@ -77,8 +77,7 @@ func (q *nameQueue) advance() {
 	case queue.Wait:
 	case queue.Ask:
 		if q.tenure == nil {
-			q.timing = c.cfg.timing(step.Claim.TTL)
-			q.tenure = c.newTenure(q.name, "", step.Claim, q.timing)
+			q.newOwner(step.Claim)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		q.asked, q.cancel = time.Now(), cancel
@@ -147,6 +146,25 @@ func (q *nameQueue) ask(ctx context.Context, t *tenure.Tenure, timing timing, st
 	}
 	q.advance()
 	c.mu.Unlock()
+}
+
+// newOwner gives the queue an owner id to ask with. Called with Client.mu held.
+func (q *nameQueue) newOwner(claim queue.Claim) {
+	q.timing = q.client.cfg.timing(claim.TTL)
+	q.tenure = q.client.newTenure(q.name, "", claim, q.timing)
+}
+
+// successor returns the owner id to which h should pass its row, or nil. Called with Client.mu held.
+func (q *nameQueue) successor(h *heldLock) (_ *tenure.Tenure, waited time.Duration) {
+	if q == nil || q.holder != h { // h belongs to a set
+		return nil, 0
+	}
+	claim, waited, ok := q.rules.Successor(time.Now())
+	if !ok {
+		return nil, 0
+	}
+	q.newOwner(claim)
+	return q.tenure, waited
 }
 
 // released reports that this client has released the name. Called with Client.mu held.

@@ -49,3 +49,11 @@ type Notifier interface {
 	// own.
 	Listen(ctx context.Context, freed func(name string)) error
 }
+
+// Passer is implemented by stores that can pass a name from one owner to the next in one step. An Acquire with a
+// [Claim.Predecessor] then stands for that owner's Release too.
+type Passer interface {
+	// Passes reports whether st is this very store. A wrapper may rely on a Release for each grant, so it must not become
+	// a Passer by embedding one. For the same reason, do not look for a Passer with [As].
+	Passes(st Store) bool
+}

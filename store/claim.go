@@ -27,6 +27,10 @@ type Claim struct {
 	// Line is the name in whose line the claim waits; "" means Name. Claims for different names can share a line if
 	// each claimant is content with any of these names. Only Acquire reads it, and a store may ignore it (rule S20).
 	Line string
+
+	// Predecessor is an owner that has ended its work, and passes the name on to this claim. Only the Acquire of a
+	// [Passer] may get one (rule S21).
+	Predecessor string
 }
 
 // Place returns the name of the row that says who is next in the claim's line.
@@ -48,8 +52,8 @@ const (
 
 // Validate checks everything that Acquire and Renew need. Its error is of class [ErrInvalid] and lists all problems.
 func (c Claim) Validate() error {
-	return errors.Join(c.ValidateKey(), validateUnreserved(c.Name), validateLine(c.Line), validateTTL(c.TTL),
-		validateText("metadata", c.Metadata, 0, maxMetadata))
+	return errors.Join(c.ValidateKey(), validateUnreserved(c.Name), validateOptional("line", c.Line, maxName), validateTTL(c.TTL),
+		validateText("metadata", c.Metadata, 0, maxMetadata), validateOptional("predecessor", c.Predecessor, maxOwner))
 }
 
 // ValidateKey checks name and owner, which is all that Release needs.
@@ -141,11 +145,11 @@ func validateTTL(ttl time.Duration) error {
 	return nil
 }
 
-func validateLine(line string) error {
-	if line == "" {
+func validateOptional(what, s string, maxUnits int) error {
+	if s == "" {
 		return nil
 	}
-	return validateKey("line", line, maxName)
+	return validateKey(what, s, maxUnits)
 }
 
 func validateKey(what, s string, maxUnits int) error {

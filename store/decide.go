@@ -22,15 +22,21 @@ type Decision struct {
 	DropPlace bool
 }
 
-// Decide answers an Acquire according to rules S1 to S5 and S14 to S16. It is for stores that read and write in one
-// transaction. They read the rows under the claim's name and under [Claim.Place], call Decide, and write the result.
+// Decide answers an Acquire according to rules S1 to S5, S14 to S16 and S21. It is for stores that read and write in
+// one transaction. They read the rows under the claim's name and under [Claim.Place], call Decide, and write the result.
 // A row that does not exist is the zero Lease. A row is live if its Left is positive. now is the store's clock.
 func Decide(c Claim, now time.Time, row, place Lease) Decision {
 	since := now.Add(-max(c.Waited, 0)) // when the claimant began to wait
 	if place.Left > PlaceTTL {
 		place.Left = 0 // the clock was set back, and the place's owner may no longer wait
 	}
+	reserved := place.Left > 0 && place.Owner != c.Owner && !place.Acquired.After(since)
 	switch {
+	case c.Predecessor != "":
+		if row.Left <= 0 || row.Owner != c.Predecessor || reserved || place.Left > 0 && place.Owner == c.Predecessor {
+			return Decision{Refusal: &HeldError{Lease: Lease{Name: c.Name}}}
+		}
+		place = Lease{} // it stays as it is
 	case row.Left > 0 && row.Owner == c.Owner:
 		left := Extend(row.Left, c.TTL)
 		return granted(c, place, Lease{Acquired: row.Acquired, Renewed: now, Expires: now.Add(left), Left: left})
@@ -39,7 +45,7 @@ func Decide(c Claim, now time.Time, row, place Lease) Decision {
 			place.Left = 0 // the holder's grant has left it behind, and the holder waits no more
 		}
 		return refused(c, now, since, place, &HeldError{Lease: row})
-	case place.Left > 0 && place.Owner != c.Owner && !place.Acquired.After(since):
+	case reserved:
 		next := place
 		next.Name, next.Metadata, next.Renewed = c.Name, "", place.Acquired
 		return refused(c, now, since, place, &HeldError{Lease: next, Reserved: true})

@@ -7,7 +7,7 @@
 //
 // S1. One holder. Acquire grants a claim if and only if the name has no row, or its row has expired, or its row has the
 // claim's own owner. It decides and writes in one atomic step: of any number of concurrent claims on one free name
-// exactly one is granted. Only rule S14 refuses claims on a free name.
+// exactly one is granted. Only rule S14 refuses claims on a free name. A claim with a Predecessor follows rule S21 instead.
 //
 // S2. Only the store's clock decides about expiry. Claims carry durations, never times. At Expires <= now a lease is
 // expired for every client: Renew fails and Acquire succeeds. A grant expires TTL after the store's now.
@@ -72,7 +72,7 @@
 //
 // # Further abilities
 //
-// A store may have some of these too. [As] finds them.
+// A store may have some of these too. [As] finds them, except for the last one.
 //
 // S17. [Finisher]: Finish keeps the row and may shorten it, as the only exception to S3 and S6. The row that it leaves
 // refuses every claim until it expires, including claims of its former owner. No claim takes a place while it is there.
@@ -87,4 +87,9 @@
 // S20. [Surveyor]: Survey reads many names at once. It writes nothing, and waits for no locked row. Its answer is only a
 // hint, since Acquire decides. A Surveyor that is a Queuer also knows lines: in rules S14 to S16, the place that Acquire
 // reads and writes is [Claim.Place]. Other stores may ignore [Claim.Line].
+//
+// S21. [Passer]: a claim with a Predecessor is granted only if that owner has the name's live row, has left no place
+// behind, and rule S14 would grant the claim the free name. The grant replaces the row, with a new token. The store may
+// also refuse such a claim if another session has locked the row. A refusal changes nothing, and its Lease has only the
+// name: the caller goes on with a Release and an ordinary Acquire.
 package store

@@ -60,7 +60,8 @@ func operations(statements []Statement, late time.Duration) []porcupine.Operatio
 		if s.Answer.Row != nil {
 			seen[s.Answer.Row.Owner] = true
 		}
-		if s.done() || s.Op == history.Break { // an operator breaks only rows that it has seen
+		// An operator breaks only rows that it has seen. A successor shows by the end of its predecessor's row.
+		if s.done() || s.Op == history.Break || s.From != "" {
 			seen[s.Owner] = true
 		}
 	}
@@ -70,7 +71,7 @@ func operations(statements []Statement, late time.Duration) []porcupine.Operatio
 		if s.unclear() && !seen[s.Owner] {
 			continue // no answer shows its row, so "it did nothing" always explains it
 		}
-		if !s.unclear() && !s.done() && !s.refused() {
+		if !s.unclear() && !s.done() && (!s.refused() || s.From != "") { // a store may always refuse a successor
 			continue
 		}
 		if _, known := clients[s.Client]; !known {
@@ -209,6 +210,14 @@ func (r row) maybeLive(d during) bool {
 	return r.owner != "" && (r.vague || r.expires.After(d.low))
 }
 
+// grants reports whether the row allows an Acquire to be granted.
+func (r row) grants(s Statement, d during) bool {
+	if s.From != "" {
+		return r.owner == s.From && r.maybeLive(d)
+	}
+	return r.owner == s.Owner || r.maybeGone(d)
+}
+
 // step returns the rows that are possible after the statement and its answer. None means that the row contradicts the
 // answer.
 func (r row) step(s Statement, clock Clock) []row {
@@ -234,7 +243,7 @@ func (r row) step(s Statement, clock Clock) []row {
 func (r row) unclear(s Statement, d during) []row {
 	vague := row{owner: s.Owner, vague: true, token: r.token}
 	switch {
-	case s.Op == history.Acquire && (r.owner == s.Owner || r.maybeGone(d)),
+	case s.Op == history.Acquire && r.grants(s, d),
 		s.Op == history.Renew && r.owner == s.Owner && r.maybeLive(d):
 		return []row{r, vague}
 	case s.Op == history.Release && r.owner == s.Owner:
@@ -253,7 +262,7 @@ func (r row) applied(s Statement, d during, shown *history.Row) []row {
 	mine := r.owner == s.Owner
 	switch s.Op {
 	case history.Acquire:
-		if shown == nil || shown.Owner != s.Owner || !mine && !r.maybeGone(d) || shown.Version <= r.token || !r.extends(s, d, shown) {
+		if shown == nil || shown.Owner != s.Owner || !r.grants(s, d) || shown.Version <= r.token || !r.extends(s, d, shown) {
 			return nil
 		}
 		return []row{{owner: s.Owner, expires: shown.Expires, token: shown.Version}}

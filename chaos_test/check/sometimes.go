@@ -10,8 +10,11 @@ import (
 	"github.com/aaravsoft/leasehold/chaos_test/history"
 )
 
-// Kept is the event that can happen only on stores with places in line.
-const Kept = "a free lock was kept for another process"
+// Events that only some stores allow: those with places in line, and those that pass names on.
+const (
+	Kept   = "a free lock was kept for another process"
+	Passed = "a lock was passed on inside a process"
+)
 
 // Branches counts rare events in a run. If none of many runs has met an event, nothing has tested it. The result has an
 // entry for every event, also if its count is zero.
@@ -34,7 +37,8 @@ func Branches(h history.History) map[string]int {
 		"a lock was broken by an operator":                           0,
 		"a grant was given back, unconfirmed or too late":            0,
 		"a refusal named a row that its own client had given up":     0,
-		Kept: 0,
+		Kept:   0,
+		Passed: 0,
 	}
 	b := branches{n: n, unclear: map[string]bool{}, granted: map[string]bool{}, released: map[string]string{}, last: map[string]string{}, called: map[call]time.Duration{}, lost: map[call]bool{}}
 	for _, e := range h.Events {
@@ -147,7 +151,9 @@ func (b *branches) answered(e history.Event) {
 }
 
 func (b *branches) grant(e history.Event) {
-	if before := b.last[e.Name]; before != "" && before != e.Owner && b.released[before] == "" {
+	if e.From != "" {
+		b.n[Passed]++
+	} else if before := b.last[e.Name]; before != "" && before != e.Owner && b.released[before] == "" {
 		b.n["a row was taken over at its expiry"]++
 	}
 	b.last[e.Name], b.granted[e.Owner] = e.Owner, true

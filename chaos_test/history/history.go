@@ -79,6 +79,7 @@ type Event struct {
 	ID     int           `json:"id,omitempty"` // numbers the calls, statements and faults of a client
 	Name   string        `json:"name,omitempty"`
 	Owner  string        `json:"owner,omitempty"`
+	From   string        `json:"from,omitempty"` // the predecessor in an Acquire
 	Token  uint64        `json:"token,omitempty"`
 	TTL    time.Duration `json:"ttl,omitempty"`
 	Op     string        `json:"op,omitempty"`
@@ -97,6 +98,9 @@ type Row struct {
 
 func (e Event) String() string {
 	parts := []string{fmt.Sprintf("%9.3fs %-4s %-8s", e.At.Seconds(), e.Client, e.Kind), e.Op, e.Name, e.Class, e.Owner, e.Detail}
+	if e.From != "" {
+		parts = append(parts, "from "+e.From)
+	}
 	if e.Token != 0 {
 		parts = append(parts, fmt.Sprintf("token %d", e.Token))
 	}

@@ -23,8 +23,17 @@ var (
 // Unwrap returns the store inside.
 func (s *Store) Unwrap() store.Store { return s.inner }
 
+// Passes implements [store.Passer] if the store inside does.
+func (s *Store) Passes(st store.Store) bool {
+	inner, ok := s.inner.(store.Passer)
+	return ok && st == s && inner.Passes(s.inner)
+}
+
 // Acquire implements [store.Store].
 func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
+	if c.Predecessor != "" {
+		s.watch.look(c.Predecessor)
+	}
 	answered := s.sent(ctx, Acquire, c)
 	defer noteAPanic(func() { answered(store.Lease{}, errPanic) })
 	lease, err := s.inner.Acquire(ctx, c)
@@ -90,7 +99,7 @@ func (s *Store) sent(ctx context.Context, op string, c store.Claim) func(store.L
 		return func(store.Lease, error) {}
 	}
 	e := Event{
-		Kind: Sent, Client: s.client, ID: s.rec.NextID(), Op: op, Name: c.Name, Owner: c.Owner, TTL: c.TTL,
+		Kind: Sent, Client: s.client, ID: s.rec.NextID(), Op: op, Name: c.Name, Owner: c.Owner, From: c.Predecessor, TTL: c.TTL,
 	}
 	if ctx.Err() != nil {
 		e.Detail = Abandoned

@@ -105,15 +105,20 @@ func (t *Tenure) Acquire(ctx context.Context, waits bool, waited time.Duration) 
 	}
 	claim := t.claim
 	claim.Waits, claim.Waited = waits, waited
-	r := &request{waits: waits, answered: make(chan struct{}), sent: t.clk.Now()}
+	return t.send(ctx, t.limit, claim)
+}
+
+// send sends one Acquire.
+func (t *Tenure) send(ctx context.Context, limit time.Duration, claim store.Claim) Answer {
+	r := &request{waits: claim.Waits, late: make(chan *Answer, 1), sent: t.clk.Now()}
 	t.mu.Lock()
 	t.state, t.last = t.state.on(evAsk), r
 	t.mu.Unlock()
-	lease, err := t.calls.Acquire(ctx, t.limit, claim, func(lease store.Lease, err error) { t.late(r, lease, err) })
+	lease, err := t.calls.Acquire(ctx, limit, claim, func(lease store.Lease, err error) { t.late(r, lease, err) })
 	if !errors.Is(err, call.ErrAbandoned) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.record(r, lease, err)
+		t.record(r, err)
 		t.last = nil
 	}
 	return t.classify(lease, r.sent, err)
@@ -121,11 +126,9 @@ func (t *Tenure) Acquire(ctx context.Context, waits bool, waited time.Duration) 
 
 // request is one Acquire.
 type request struct {
-	waits    bool
-	sent     clock.Instant
-	answered chan struct{} // closed when lease and err are set
-	lease    store.Lease
-	err      error
+	waits bool
+	sent  clock.Instant
+	late  chan *Answer // buffered: gets the answer if the call was abandoned
 }
 
 // pending returns the last request if its answer can still be used, whether it has arrived or not.
@@ -144,11 +147,11 @@ func (t *Tenure) await(ctx context.Context, r *request) Answer {
 	defer patience.Stop()
 	var why error
 	select {
-	case <-r.answered:
+	case a := <-r.late:
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.last = nil
-		return t.classify(r.lease, r.sent, r.err)
+		return *a
 	case <-ctx.Done():
 		why = errwrap.ContextError(ctx)
 	case <-patience.C:
@@ -158,7 +161,7 @@ func (t *Tenure) await(ctx context.Context, r *request) Answer {
 }
 
 // record notes the answer to a request, in time or late. Called with mu held.
-func (t *Tenure) record(r *request, lease store.Lease, err error) {
+func (t *Tenure) record(r *request, err error) {
 	t.state = t.state.on(outcome(err))
 	t.written = t.written || err == nil || errors.Is(err, store.ErrUnclear)
 	switch held, ok := errors.AsType[*store.HeldError](err); {
@@ -169,8 +172,6 @@ func (t *Tenure) record(r *request, lease store.Lease, err error) {
 	case errors.Is(err, store.ErrUnclear):
 		t.placed = t.placed || r.waits
 	}
-	r.lease, r.err = lease, err
-	close(r.answered)
 }
 
 // outcome returns the event that the answer to an Acquire stands for.
@@ -188,7 +189,8 @@ func outcome(err error) event {
 // late records the answer of an abandoned Acquire, on the call's own goroutine.
 func (t *Tenure) late(r *request, lease store.Lease, err error) {
 	t.mu.Lock()
-	t.record(r, lease, err)
+	t.record(r, err)
+	r.late <- new(t.classify(lease, r.sent, err))
 	owes := t.state.phase == phaseEnded && t.state.owes() // before the id has ended, work may depend on the row (rule 8)
 	t.mu.Unlock()
 	if t.Late != nil && owes {

@@ -117,6 +117,12 @@ func New(inner store.Store, cfg Config) (*Store, error) {
 // Unwrap returns the store behind the breaker.
 func (s *Store) Unwrap() store.Store { return s.inner }
 
+// Passes implements [store.Passer] if the store inside does.
+func (s *Store) Passes(st store.Store) bool {
+	inner, ok := s.inner.(store.Passer)
+	return ok && st == s && inner.Passes(s.inner)
+}
+
 // State returns the current state. It is half-open as soon as the open time is over.
 func (s *Store) State() State {
 	st := State{Phase: phaseOf(s.cb.State()), Failures: int(s.cb.Counts().ConsecutiveFailures)}

@@ -32,6 +32,7 @@ type Store struct {
 var (
 	_ store.Store     = (*Store)(nil)
 	_ store.Inspector = (*Store)(nil)
+	_ store.Passer    = (*Store)(nil)
 	_ store.Queuer    = (*Store)(nil)
 	_ store.Finisher  = (*Store)(nil)
 	_ store.Notifier  = (*Store)(nil)
@@ -86,6 +87,9 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 
 // Queues implements [store.Queuer].
 func (s *Store) Queues() bool { return true }
+
+// Passes implements [store.Passer].
+func (s *Store) Passes(st store.Store) bool { return st == s }
 
 // Renew implements [store.Store].
 func (s *Store) Renew(ctx context.Context, claims []store.Claim) ([]store.Result, error) {

@@ -148,3 +148,4 @@ func column[T, V any](list []T, value func(T) V) []V {
 func nameOf(c store.Claim) string  { return c.Name }
 func ownerOf(c store.Claim) string { return c.Owner }
 func millisOf(c store.Claim) int64 { return c.TTL.Milliseconds() }
+func waitedOf(c store.Claim) int64 { return max(c.Waited, 0).Milliseconds() }

@@ -20,6 +20,7 @@ func Age(s *Store) {
 func Calm(s *Store) {
 	s.sweeper.Stop()
 	s.grants.Slots, s.grants.Patience = 1, 0
+	s.passes.Slots, s.passes.Patience = 1, 0
 	for _, b := range []*batch{s.releases, s.finishes} {
 		b.queue.Slots, b.queue.Patience = 1, 0
 	}

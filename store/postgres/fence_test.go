@@ -105,6 +105,28 @@ func TestFence(t *testing.T) {
 		require.ErrorIs(t, s.Fence(t.Context(), tx, grant), store.ErrLost)
 	})
 
+	t.Run("a name is not passed on under a fence, and no fence holds afterwards", func(t *testing.T) {
+		grant, err := s.Acquire(t.Context(), claim("passed", time.Minute))
+		require.NoError(t, err)
+		next := claim(grant.Name, time.Minute)
+		next.Predecessor = grant.Owner
+		var txs [2]*sql.Tx
+		for i := range txs {
+			txs[i], err = db.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
+			require.NoError(t, err)
+			_, err = txs[i].ExecContext(t.Context(), "SELECT 1")
+			require.NoError(t, err)
+		}
+		require.NoError(t, s.Fence(t.Context(), txs[0], grant))
+		_, err = s.Acquire(t.Context(), next)
+		require.ErrorIs(t, err, store.ErrHeld)
+		require.NoError(t, txs[0].Commit())
+		_, err = s.Acquire(t.Context(), next)
+		require.NoError(t, err)
+		require.ErrorIs(t, s.Fence(t.Context(), txs[1], grant), store.ErrLost)
+		require.NoError(t, txs[1].Rollback())
+	})
+
 	t.Run("a transaction of another kind of database", func(t *testing.T) {
 		file, err := sql.Open("sqlite", ":memory:")
 		require.NoError(t, err)

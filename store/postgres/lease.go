@@ -22,6 +22,9 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 	if err := c.Validate(); err != nil {
 		return store.Lease{}, err
 	}
+	if c.Predecessor != "" {
+		return s.passOn(ctx, c)
+	}
 	if c.Waited < time.Millisecond { // a claim that has waited has probably met a place, so grantSQL would not decide it
 		switch a, err := s.grants.Do(ctx, c); {
 		case err != nil:
@@ -35,6 +38,15 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 	}
 	lease, err := s.acquireAlone(ctx, c)
 	return lease, s.explainTimeout(ctx, c.Name, err)
+}
+
+// passOn decides a claim with a predecessor.
+func (s *Store) passOn(ctx context.Context, c store.Claim) (store.Lease, error) {
+	a, err := s.passes.Do(ctx, c)
+	if err == nil && a.state != "granted" {
+		err = &store.HeldError{Lease: store.Lease{Name: c.Name}}
+	}
+	return a.lease, err
 }
 
 // acquireAlone decides any claim, with a statement of its own.
@@ -67,7 +79,7 @@ func (s *Store) sweep(ctx context.Context) (more bool) {
 	return err == nil && deleted == most
 }
 
-// attempt is the answer to acquireSQL or grantSQL.
+// attempt is the answer to acquireSQL, grantSQL or passSQL.
 type attempt struct {
 	row
 	state string // "granted", "held", "done" or "reserved"; "" if the claim is undecided
@@ -77,7 +89,7 @@ type attempt struct {
 
 func (s *Store) acquire(ctx context.Context, c store.Claim) (a attempt, err error) {
 	err = s.pool.query(ctx, call{op: "acquire", other: true, planned: true, sql: s.sql.acquire, args: []any{
-		c.Name, c.Owner, c.TTL.Milliseconds(), note(c), c.Place(), max(c.Waited, 0).Milliseconds(), c.Waits, patience(c.TTL),
+		c.Name, c.Owner, c.TTL.Milliseconds(), note(c), c.Place(), waitedOf(c), c.Waits, patience(c.TTL),
 	}}, func(rows pgx.Rows) error {
 		var token int64
 		err := a.scan(rows, []any{&a.state}, &token, &a.next, &a.again)
@@ -103,6 +115,9 @@ func (a *attempt) refusal(c store.Claim) *store.HeldError {
 
 // Queues implements [store.Queuer].
 func (s *Store) Queues() bool { return true }
+
+// Passes implements [store.Passer].
+func (s *Store) Passes(st store.Store) bool { return st == s }
 
 // patience returns how long a statement waits for rows that another session has locked. It is a twentieth of the lease;
 // an attempt may take nearly a third.

@@ -41,7 +41,7 @@ func TestDecide(t *testing.T) {
 		return l
 	}
 	outcomes := map[string]int{}
-	for i := range 600 {
+	for i := range 900 {
 		name, owners := fmt.Sprint("job ", i), []string{"a/1", "b/2", "c/3"}
 		for _, row := range []string{name, store.Place(name)} {
 			if rng.IntN(4) > 0 {
@@ -52,6 +52,9 @@ func TestDecide(t *testing.T) {
 		}
 		row, place := read(name), read(store.Place(name))
 		c := store.Claim{Name: name, Owner: owners[rng.IntN(3)], TTL: ms(1, 800, 2000), Waits: rng.IntN(3) > 0, Waited: ms(0, 50, 100, 5000)}
+		if i%3 == 0 {
+			c.Predecessor = owners[rng.IntN(2)]
+		}
 		want := store.Decide(c, now, row, place)
 		if want.Refusal != nil && want.Place != nil { // the server's times are in microseconds
 			want.Refusal.Again = want.Refusal.Again.Round(time.Microsecond)
@@ -71,7 +74,7 @@ func TestDecide(t *testing.T) {
 			require.NotZero(t, got.Token)
 			got.Token, got.Version = 0, 0
 			require.Equal(t, want.Row, got, context)
-			outcomes["granted"]++
+			outcomes[fmt.Sprint("granted, passed on: ", c.Predecessor != "")]++
 		}
 		after := place
 		if want.Place != nil {
@@ -83,5 +86,5 @@ func TestDecide(t *testing.T) {
 		require.Equal(t, after, read(store.Place(name)), context)
 	}
 	t.Log(outcomes)
-	require.Len(t, outcomes, 6)
+	require.Len(t, outcomes, 7)
 }

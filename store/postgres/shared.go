@@ -24,13 +24,27 @@ const (
 )
 
 func (s *Store) newGrants() *share.Queue[store.Claim, attempt] {
+	return s.grantQueue(s.sql.grant, func([]store.Claim) []any { return []any{briefly} })
+}
+
+func (s *Store) newPasses() *share.Queue[store.Claim, attempt] {
+	return s.grantQueue(s.sql.pass, func(claims []store.Claim) []any {
+		return []any{column(claims, func(c store.Claim) string { return c.Predecessor }), column(claims, waitedOf)}
+	})
+}
+
+// grantQueue returns the queue of a statement that grants names. more returns its parameters from $6 on.
+func (s *Store) grantQueue(sql string, more func([]store.Claim) []any) *share.Queue[store.Claim, attempt] {
 	return &share.Queue[store.Claim, attempt]{
-		Op: "acquire", Send: s.sendGrants, Key: nameOf, Slots: slots, Patience: overdue, Shared: &sharecount.Postgres.Grants,
+		Op: "acquire", Key: nameOf, Slots: slots, Patience: overdue, Shared: &sharecount.Postgres.Grants,
+		Send: func(ctx context.Context, take func() []store.Claim) ([]attempt, error) {
+			return s.sendGrants(ctx, sql, take, more)
+		},
 	}
 }
 
-// sendGrants sends grantSQL for the claims that wait.
-func (s *Store) sendGrants(ctx context.Context, take func() []store.Claim) ([]attempt, error) {
+// sendGrants sends such a statement for the claims that wait.
+func (s *Store) sendGrants(ctx context.Context, sql string, take func() []store.Claim, more func([]store.Claim) []any) ([]attempt, error) {
 	var claims []store.Claim
 	var answers []attempt
 	var index map[string]int
@@ -40,12 +54,14 @@ func (s *Store) sendGrants(ctx context.Context, take func() []store.Claim) ([]at
 		for i, c := range claims {
 			index[c.Name] = i
 		}
-		return []any{column(claims, nameOf), column(claims, ownerOf), column(claims, millisOf), column(claims, note), column(claims, store.Claim.Place), briefly}
+		return append([]any{
+			column(claims, nameOf), column(claims, ownerOf), column(claims, millisOf), column(claims, note), column(claims, store.Claim.Place),
+		}, more(claims)...)
 	}
 	var a attempt
 	var token int64
 	scan := a.scanner([]any{&a.state}, &token)
-	err := s.pool.query(ctx, call{op: "acquire", other: true, planned: true, sql: s.sql.grant, lateArgs: args}, func(rows pgx.Rows) error {
+	err := s.pool.query(ctx, call{op: "acquire", other: true, planned: true, sql: sql, lateArgs: args}, func(rows pgx.Rows) error {
 		err := scan(rows)
 		a.lease.Token, a.lease.Version = uint64(token), uint64(token)
 		if i, ok := index[a.lease.Name]; ok {

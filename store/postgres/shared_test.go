@@ -137,6 +137,21 @@ func TestWaitingCallsShareAStatement(t *testing.T) {
 	}
 }
 
+func TestSuccessorsShareAStatement(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"cache_statement", "exec"} {
+		n, claims := newNarrow(t, mode), jobs(10)
+		for i, r := range n.together(n.Acquire, jobs(10)) {
+			claims[i].Predecessor = r.Lease.Owner
+		}
+		claims[0].Predecessor = claims[1].Predecessor
+		results := n.together(n.Acquire, claims)
+		require.ErrorIs(t, results[0].Err, store.ErrHeld)
+		assert.Equal(t, 1, statements(t, results[1:]))
+		assert.Equal(t, claims[9].Owner, results[9].Lease.Owner)
+	}
+}
+
 func TestTenThousandReleasesTakeTwentyStatements(t *testing.T) {
 	t.Parallel()
 	count := 10_000
@@ -207,9 +222,13 @@ func TestPlansSurviveGrowth(t *testing.T) {
 					require.ErrorIs(t, err, store.ErrHeld)
 				}
 				require.NoError(t, first(n.Renew(t.Context(), claims)))
-				_, err := n.finish(t.Context(), claims[1])
+				claims[1].Predecessor, claims[1].Owner = claims[1].Owner, "next/1"
+				_, err := n.Acquire(t.Context(), claims[1])
 				require.NoError(t, err)
-				require.NoError(t, first(n.Release(t.Context(), claims)))
+				_, err = n.finish(t.Context(), claims[1])
+				require.NoError(t, err)
+				require.NoError(t, first(n.Release(t.Context(), claims[:1])))
+				require.ErrorIs(t, first(n.Release(t.Context(), claims)), store.ErrLost)
 			}
 			read := func() int {
 				n.number("SELECT count(pg_stat_force_next_flush())")
@@ -281,6 +300,8 @@ func TestEveryChangeOfALeaseWaitsForTheDisk(t *testing.T) {
 		must(s.Acquire(t.Context(), c))
 	}
 	require.NoError(t, first(s.Renew(t.Context(), claims)))
+	claims[0].Predecessor, claims[0].Owner = claims[0].Owner, "next/1"
+	must(s.Acquire(t.Context(), claims[0]))
 	require.NoError(t, first(s.Release(t.Context(), claims[:1])))
 	must(s.Break(t.Context(), claims[1].Name, claims[1].Owner))
 	must(s.Finish(t.Context(), claims[2], time.Hour))

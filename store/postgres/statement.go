@@ -59,6 +59,22 @@ const grantSQL = `WITH clock AS MATERIALIZED (
 SELECT 'granted', renewed, {columns}, nextval({tokens}) FROM granted
 UNION ALL SELECT 'held', now, {columns}, 0 FROM seen WHERE expires > now AND owner <> claimant`
 
+// passSQL gives the live rows of the predecessors in $6 to many claims, with different names (rule S21). $7 says how
+// long each has waited. A refused claim is missing from the answer.
+//
+// FOR UPDATE locks a row like a DELETE does. So a row that Fence protects is skipped, and a later Fence of the
+// predecessor fails even if its snapshot is older.
+const passSQL = `UPDATE {table} AS l SET (owner, acquired, renewed, expires, metadata) = (c.claimant, c.now, c.now, c.now + c.ttl * interval '1 ms', nullif(c.note, ''))
+FROM (
+	SELECT clock.now, c.* FROM (SELECT clock_timestamp() AS now, {durable}) AS clock,
+		unnest($1::text[], $2::text[], $3::bigint[], $4::text[], $5::text[], $6::text[], $7::bigint[]) AS c (wanted, claimant, ttl, note, place, predecessor, waited)
+	WHERE (SELECT true FROM {table} AS p WHERE p.name = c.place AND p.expires > clock.now AND p.expires <= clock.now + {place ttl}
+		AND (p.owner = c.predecessor OR p.owner <> c.claimant AND p.acquired <= clock.now - c.waited * interval '1 ms')) IS NULL
+	OFFSET 0
+) AS c, LATERAL (SELECT k.name FROM {table} AS k WHERE k.name = c.wanted AND k.owner = c.predecessor AND k.expires > c.now FOR UPDATE SKIP LOCKED) AS k
+WHERE l.name = ANY (ARRAY[k.name])
+RETURNING 'granted', c.now, {columns of l}, nextval({tokens})`
+
 // acquireSQL grants the name $1 to the owner $2, or returns why not.
 //
 // It first reads the name's row and its place ($5) without locks. The claim is refused if another owner has a live row,
@@ -193,7 +209,7 @@ WHERE name = $1 AND owner = $2 AND expires > clock.now RETURNING clock.now, {col
 
 // statements contains the statements for one table.
 type statements struct {
-	grant, acquire, get, list, breakLease, reopen, inside, fence, sweep, look, survey string
+	grant, pass, acquire, get, list, breakLease, reopen, inside, fence, sweep, look, survey string
 
 	renew, release, finish versions
 }
@@ -213,6 +229,7 @@ func newStatements(t table) *statements {
 	renewed := strings.NewReplacer("{row}", "k", "{now}", "clock.now", "{ttl}", "(k.more * interval '1 ms')").Replace(lasting)
 	return &statements{
 		grant:   text(grantSQL),
+		pass:    text(passSQL),
 		survey:  text(surveySQL),
 		acquire: text(acquireSQL, "{lasting}", strings.NewReplacer("{row}", "l", "{now}", "excluded.renewed").Replace(lasting)),
 		renew:   both(renewSQL, "{type}", "bigint", "{lock}", "NO KEY UPDATE", "{lasting}", renewed),

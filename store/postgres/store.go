@@ -24,7 +24,7 @@ type Store struct {
 	replicas nodes.Group[*replica]
 	warnings dsn.Warnings // about the connection strings
 
-	grants                       *share.Queue[store.Claim, attempt]
+	grants, passes               *share.Queue[store.Claim, attempt]
 	renewals, releases, finishes *batch
 
 	sweeper  sweep.Sweeper
@@ -34,6 +34,7 @@ type Store struct {
 
 var (
 	_ store.Store     = (*Store)(nil)
+	_ store.Passer    = (*Store)(nil)
 	_ store.Queuer    = (*Store)(nil)
 	_ store.Inspector = (*Store)(nil)
 	_ store.Confirmer = (*Store)(nil)
@@ -98,7 +99,8 @@ func newStore(p *pool, cfg Config) (*Store, error) {
 	for _, r := range s.replicas.Nodes {
 		s.warnings.Add(r.warnings...)
 	}
-	s.grants, s.renewals, s.releases, s.finishes = s.newGrants(), s.newRenewals(), s.newReleases(), s.newFinishes()
+	s.grants, s.passes = s.newGrants(), s.newPasses()
+	s.renewals, s.releases, s.finishes = s.newRenewals(), s.newReleases(), s.newFinishes()
 	return s, nil
 }
 

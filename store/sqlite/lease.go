@@ -59,6 +59,9 @@ func (t *tx) acquire(c store.Claim) (store.Result, error) {
 // Queues implements [store.Queuer].
 func (s *Store) Queues() bool { return true }
 
+// Passes implements [store.Passer].
+func (s *Store) Passes(st store.Store) bool { return st == s }
+
 // Renew implements [store.Store], in one transaction. If the file was replaced, all leases are lost.
 func (s *Store) Renew(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
 	results, err := s.batch(ctx, opRenew, claims, store.Claim.Validate, (*tx).renew)

@@ -45,6 +45,7 @@ var (
 	_ store.Inspector = (*Store)(nil)
 	_ store.Adviser   = (*Store)(nil)
 	_ store.Diagnoser = (*Store)(nil)
+	_ store.Passer    = (*Store)(nil)
 	_ store.Queuer    = (*Store)(nil)
 	_ store.Finisher  = (*Store)(nil)
 	_ store.Notifier  = (*Store)(nil)

@@ -8,7 +8,7 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// abilityFlaws are flaws of Finish, Listen and Survey.
+// abilityFlaws are flaws of Finish, Listen, Survey and passing on.
 func abilityFlaws() []flaw {
 	finish := func(change func(c *store.Claim, hold *time.Duration)) func(*hooked) {
 		return func(h *hooked) {
@@ -41,6 +41,14 @@ func abilityFlaws() []flaw {
 				found, err := h.Store.Survey(ctx, names)
 				found.Free = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return h.row(name).Left > 0 })
 				return found, err
+			}
+		}},
+		{"any holder counts as the predecessor", "rule S21: a claim with a Predecessor is granted only", func(h *hooked) {
+			h.acquire = func(ctx context.Context, c store.Claim) (store.Lease, error) {
+				if c.Predecessor != "" {
+					c.Predecessor = h.row(c.Name).Owner
+				}
+				return h.Store.Acquire(ctx, c)
 			}
 		}},
 		{"releases are not reported", "rule S19: a release is reported to all listeners", func(h *hooked) {

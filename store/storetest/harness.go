@@ -110,6 +110,7 @@ func Run(t *testing.T, h Harness) {
 		{"finish", finishCases()},
 		{"listen", listenCases()},
 		{"survey", surveyCases()},
+		{"passing on", passCases()},
 	} {
 		t.Run(family.name, func(t *testing.T) {
 			for _, c := range family.cases {
@@ -120,7 +121,7 @@ func Run(t *testing.T, h Harness) {
 }
 
 // needs says which abilities a case needs.
-type needs uint8
+type needs uint16
 
 const (
 	inspector needs = 1 << iota
@@ -131,6 +132,7 @@ const (
 	finisher
 	notifier
 	surveyor
+	passer
 )
 
 type testCase struct {
@@ -164,6 +166,9 @@ func (c testCase) runIn(t *testing.T, h Harness) {
 		}
 		if _, ok := store.As[store.Notifier](st); c.needs&notifier != 0 && !ok {
 			t.Skip("the store is not a store.Notifier")
+		}
+		if p, ok := st.(store.Passer); c.needs&passer != 0 && (!ok || !p.Passes(st)) {
+			t.Skip("the store is not a store.Passer")
 		}
 		c.run(&suite{T: t, h: h, st: st})
 	})

@@ -56,6 +56,8 @@ func (h *hooked) Survey(ctx context.Context, names []string) (store.Survey, erro
 	return h.survey(ctx, names)
 }
 
+func (h *hooked) Passes(store.Store) bool { return true }
+
 // row returns the row of a name, or the zero Lease.
 func (h *hooked) row(name string) store.Lease {
 	l, _ := h.Get(context.Background(), name)

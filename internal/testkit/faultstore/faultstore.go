@@ -64,6 +64,12 @@ func Wrap(inner store.Store) *Store {
 // Unwrap returns the store inside.
 func (s *Store) Unwrap() store.Store { return s.inner }
 
+// Passes implements [store.Passer] if the store inside does.
+func (s *Store) Passes(st store.Store) bool {
+	inner, ok := s.inner.(store.Passer)
+	return ok && st == s && inner.Passes(s.inner)
+}
+
 // Add adds a fault after the existing ones.
 func (s *Store) Add(f Fault) {
 	s.mu.Lock()

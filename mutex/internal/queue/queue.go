@@ -137,18 +137,9 @@ type owner struct {
 	refused bool // it has waited for another process
 	spent   bool // it must not be sent again
 	claim   Claim
+	chosen  *Caller   // whom Successor has picked, until the first request
 	since   time.Time // since when the process has waited; zero: since its first caller joined
 }
-
-// reacquireWindow is a time in which a process may take the name several times without going to the end of the line.
-// If locks are held for a few milliseconds only, a hand-over to another process takes as long as the work.
-type reacquireWindow struct {
-	since time.Time     // when the process began to wait for the first of these locks; zero: there is no window
-	used  time.Duration // how much of it is over
-}
-
-// maxWindow is how long a reacquireWindow may be. The longer it is, the more locks are granted, and the longer the others wait.
-const maxWindow = 120 * time.Millisecond
 
 // Do is what to do next.
 type Do uint8
@@ -222,6 +213,9 @@ func (q *Queue) decide(now time.Time, s *Step) {
 		return
 	}
 	first := q.pick(now, q.took+q.hold, func(Claim) bool { return true })
+	if q.owner.chosen != nil && slices.Contains(q.callers, q.owner.chosen) {
+		first = q.owner.chosen // a caller with another claim could not use the grant
+	}
 	// The time of some callers may be up: they have stayed because they still need one answer.
 	lastChance := q.limited > 0 && slices.ContainsFunc(q.callers, func(c *Caller) bool { return c.timeUp(now) })
 	at := q.poll.askAt
@@ -261,7 +255,7 @@ func (q *Queue) ask(now time.Time, first *Caller, s *Step) {
 	if q.owner.since.IsZero() {
 		q.owner.since = q.callers[0].joined
 	}
-	q.owner.sent, q.owner.claim = true, first.Claim
+	q.owner.sent, q.owner.claim, q.owner.chosen = true, first.Claim, nil
 	q.state, q.asked, q.asker, q.left, q.cancelled, q.again = asking, now, first, time.Time{}, false, false
 	s.Do, s.Claim, s.Waited = Ask, first.Claim, now.Sub(q.owner.since)
 	if s.Waits = q.limited < len(q.callers); q.limited == 0 {
@@ -383,29 +377,4 @@ func (q *Queue) ReleasedElsewhere(now time.Time) {
 	if q.poll.isNext || q.state == asking {
 		q.MayBeFree(now)
 	}
-}
-
-// Released reports that this process has released the name. It is now last in line, unless its window is still open.
-func (q *Queue) Released(now time.Time) {
-	q.endHold(now)
-	q.window.used += q.took + q.hold
-	if !q.window.since.IsZero() && q.window.used < maxWindow {
-		q.owner.since = q.window.since
-	} else {
-		q.window = reacquireWindow{}
-	}
-	if !q.Places && len(q.callers) > 0 {
-		q.poll.askAt = now.Add(fairPause(&q.pass, now))
-	}
-}
-
-// Lost reports that this process has lost the name. Its row may still be there.
-func (q *Queue) Lost(now time.Time) {
-	q.endHold(now)
-	q.window, q.pass = reacquireWindow{}, time.Time{}
-}
-
-func (q *Queue) endHold(now time.Time) {
-	q.state, q.released, q.hold = idle, now, now.Sub(q.granted)
-	q.owner, q.poll = owner{since: now}, poll{askAt: now}
 }

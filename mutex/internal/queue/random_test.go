@@ -70,9 +70,12 @@ func play(t *testing.T, rng *rand.Rand) {
 		case q.state == cleaning:
 			q.Cleaned()
 		case q.state == held:
-			if rng.IntN(4) == 0 {
+			switch rng.IntN(4) {
+			case 0:
 				q.Lost(now)
-			} else {
+			case 1:
+				q.Successor(now) // other events may come before the release ends
+			default:
 				q.Released(now)
 			}
 		case !wake.IsZero():

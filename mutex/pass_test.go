@@ -1,0 +1,141 @@
+package mutex
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// lineUp lets a caller wait for the name "job". Its guard is nil if it gets no lock.
+func lineUp(ctx context.Context, c *Client) <-chan *Guard {
+	next := make(chan *Guard, 1)
+	go func() {
+		g, _ := c.Lock(ctx, "job")
+		next <- g
+	}()
+	synctest.Wait()
+	return next
+}
+
+type passingPair struct{ *pair }
+
+func (passingPair) Queues() bool            { return true }
+func (passingPair) Passes(store.Store) bool { return true }
+
+func TestPassingOn(t *testing.T) {
+	bubble(t, "it takes one request, after the end of the context", func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(three())
+		first, next := mustLock(t, c, "job"), lineUp(t.Context(), c)
+		const slow = 50 * time.Millisecond
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Delay: slow, Before: func() { assert.Error(t, first.Context().Err()) }})
+		require.NoError(t, first.Unlock())
+		second := <-next
+		assert.Equal(t, 2, r.faults.Calls(faultstore.All))
+		assert.Equal(t, second.Owner(), r.owner("job"))
+		assert.Greater(t, second.Token(), first.Token())
+		assert.Equal(t, threeTrust-slow, second.Remaining(), "trust counts from before the request")
+		require.NoError(t, second.Unlock())
+	})
+	bubble(t, "a wrapper sees a release for each grant", func(t *testing.T) {
+		r := newRig(t)
+		c := r.on(struct{ *faultstore.Store }{r.faults}, three())
+		first, next := mustLock(t, c, "job"), lineUp(t.Context(), c)
+		require.NoError(t, first.Unlock())
+		require.NoError(t, (<-next).Unlock())
+		assert.Equal(t, 2, r.faults.Calls(faultstore.Release))
+	})
+	bubble(t, "a process that waits goes first", func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(three())
+		first, own, other := mustLock(t, c, "job"), lineUp(t.Context(), c), lineUp(t.Context(), r.healthy(three()))
+		time.Sleep(time.Millisecond)
+		require.NoError(t, first.Unlock())
+		synctest.Wait()
+		require.Empty(t, own)
+		require.NoError(t, (<-other).Unlock())
+		require.NoError(t, (<-own).Unlock())
+	})
+	bubble(t, "a minimum hold keeps the name closed", func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(three())
+		first, next := mustLock(t, c, "job", WithMinHold(time.Minute)), lineUp(t.Context(), c)
+		require.NoError(t, first.Unlock())
+		require.NoError(t, (<-next).Unlock())
+		assert.GreaterOrEqual(t, r.at(), time.Minute)
+	})
+	bubble(t, "replicas confirm the grant, and Unlock does not wait for them", func(t *testing.T) {
+		r := newPairRig(t)
+		r.faults = faultstore.Wrap(passingPair{r.pair})
+		c := r.client(Config{})
+		first, next := mustLock(t, c, "job"), lineUp(t.Context(), c)
+		r.sleepUntil(time.Second)
+		r.set(func() { r.lag = time.Second })
+		require.NoError(t, first.Unlock())
+		assert.Equal(t, time.Second, r.at())
+		second := <-next
+		assert.GreaterOrEqual(t, r.at(), 2*time.Second)
+		assert.Zero(t, r.faults.Calls(faultstore.Release))
+		require.NoError(t, second.Unlock())
+	})
+	bubble(t, "Unlock reports that the row was gone", func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(three())
+		first, next := mustLock(t, c, "job"), lineUp(t.Context(), c)
+		_, err := r.mem.Release(t.Context(), []store.Claim{{Name: "job", Owner: first.Owner()}})
+		require.NoError(t, err)
+		require.ErrorIs(t, first.Unlock(), ErrLost)
+		require.NoError(t, (<-next).Unlock())
+	})
+}
+
+func TestPassingOnSurvivesFaults(t *testing.T) {
+	broken := errors.New("the network is broken")
+	for name, f := range map[string]faultstore.Fault{
+		"no fault":     {},
+		"not sent":     {Fail: downError(broken)},
+		"request lost": {Fail: unclearError(broken)},
+		"answer lost":  {Lose: unclearError(broken)},
+		"request late": {HangBefore: true},
+		"answer late":  {HangAfter: true},
+		"panic":        {Panic: true},
+	} {
+		f.Ops, f.Times = faultstore.Acquire, 1
+		bubble(t, name+": the next caller gets the lock", func(t *testing.T) {
+			r := newRig(t)
+			c := r.client(three())
+			first, next := mustLock(t, c, "job"), lineUp(t.Context(), c)
+			r.faults.Add(f)
+			require.NoError(t, first.Unlock())
+			assert.Equal(t, 1, r.faults.Hits())
+			second := <-next
+			assert.LessOrEqual(t, r.at(), threeTrust/5)
+			r.faults.Free()
+			time.Sleep(time.Minute)
+			require.NoError(t, second.Unlock())
+		})
+		bubble(t, name+": a caller who has left leaves no row", func(t *testing.T) {
+			r := newRig(t)
+			c := r.client(three())
+			ctx, leave := context.WithCancel(t.Context())
+			defer leave()
+			first, next := mustLock(t, c, "job"), lineUp(ctx, c)
+			f.Before = func() { leave(); assert.Nil(t, <-next) }
+			r.faults.Add(f)
+			require.NoError(t, first.Unlock())
+			synctest.Wait()
+			r.faults.Free()
+			synctest.Wait()
+			_, found := r.row("job")
+			assert.False(t, found)
+		})
+	}
+}
