@@ -54,7 +54,11 @@ func Read(ctx context.Context, path string) (string, error) {
 // readLimited reads at most one byte more than maxSize. It waits for a pipe only until ctx ends.
 func readLimited(ctx context.Context, path string) ([]byte, error) {
 	// Without O_NONBLOCK, opening a named pipe waits for its writer, and nothing can interrupt that.
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	flags := os.O_RDONLY | syscall.O_NONBLOCK
+	if isWindowsPipe(path) {
+		flags |= 0x40000000 // FILE_FLAG_OVERLAPPED: without it a read has no deadline
+	}
+	f, err := os.OpenFile(path, flags, 0)
 	if err != nil {
 		return nil, err
 	}

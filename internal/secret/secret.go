@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"unicode/utf8"
@@ -78,8 +79,15 @@ func File(ctx context.Context, path string) (Source, error) {
 
 // IsStream reports whether a path leads to a pipe or a device. A second read of it may wait for ever.
 func IsStream(path string) bool {
+	if isWindowsPipe(path) { // Stat would connect to it
+		return true
+	}
 	info, err := os.Stat(path)
 	return err == nil && !info.Mode().IsRegular() && path != os.DevNull
+}
+
+func isWindowsPipe(path string) bool {
+	return runtime.GOOS == "windows" && strings.HasPrefix(strings.ToLower(filepath.Clean(path)), `\\.\pipe\`)
 }
 
 // Oddity says what may have got into a password by accident, or returns "". Such a password can still be right, so this
