@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -31,8 +30,6 @@ func startBrowser(t *testing.T) *browser {
 	switch {
 	case testing.Short():
 		t.Skip("a browser takes seconds to start")
-	case runtime.GOOS == "windows":
-		t.Skip("os/exec cannot pass the pipes to Chromium")
 	case err != nil:
 		t.Skip("chromium is not on the PATH")
 	}
@@ -50,7 +47,8 @@ func startBrowser(t *testing.T) *browser {
 	require.NoError(t, err)
 	var messages strings.Builder
 	cmd.Env = append(os.Environ(), "HOME="+profile)
-	cmd.ExtraFiles, cmd.Stderr, cmd.WaitDelay = []*os.File{in, out}, &messages, time.Second
+	cmd.Stderr, cmd.WaitDelay = &messages, time.Second
+	passPipes(cmd, in, out)
 	require.NoError(t, cmd.Start())
 	in.Close()
 	out.Close()
@@ -62,7 +60,8 @@ func startBrowser(t *testing.T) *browser {
 		os.RemoveAll(profile)
 	})
 	t.Cleanup(stop)
-	require.NoError(t, answers.SetReadDeadline(time.Now().Add(5*time.Minute)))
+	limit := time.AfterFunc(5*time.Minute, stop) // pipes have no deadlines on Windows
+	t.Cleanup(func() { limit.Stop() })
 	b := &browser{t: t, commands: commands, answers: bufio.NewReader(answers)}
 
 	commands.WriteString(`{"id": 0, "method": "Browser.getVersion"}` + "\x00")

@@ -1,18 +1,22 @@
 package main
 
 import (
+	"flag"
 	"fmt"
+	"io"
 	"log"
 	"os"
 	"os/exec"
+	"os/signal"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
 // commands returns the programs as which the test binary can run. They need no shell, so they work on every system.
 func commands() map[string]func() {
-	all := map[string]func(){"leasehold": main, "exit-with": exitWithArgument, "visit": visit, "worker": worker}
+	all := map[string]func(){"leasehold": main, "exit-with": exitWithArgument, "now": printTime, "stay": stay, "visit": visit, "worker": worker}
 	addSystemCommands(all)
 	return all
 }
@@ -59,4 +63,46 @@ func worker() {
 	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		must(file.WriteString("."))
 	}
+}
+
+// printTime prints the nanoseconds since 1970: now
+func printTime() { fmt.Println(time.Now().UnixNano()) }
+
+// stay prints the pids of its parent, itself and its child. When its input ends, it prints the time and exits.
+func stay() {
+	flags := flag.NewFlagSet("stay", flag.ExitOnError)
+	withChild := flags.Bool("child", false, "start a child that sleeps for two minutes")
+	deaf := flags.Bool("deaf", false, "neither process ends when it is asked to")
+	clean := flags.Bool("clean", false, `when asked to end, print "term", and after a moment "clean"`)
+	code := flags.Int("exit", 0, "the exit code")
+	ancestors := flags.String("ancestors", "", "be the child of these processes")
+	must(flags, flags.Parse(os.Args[1:]))
+	asked := make(chan os.Signal, 1)
+	signal.Notify(asked, syscall.SIGTERM, os.Interrupt) // Go reports Ctrl+Break as the latter
+	go func() {
+		<-asked
+		if *clean {
+			fmt.Println("term")
+			time.Sleep(100 * time.Millisecond)
+			fmt.Println("clean")
+		}
+		if !*deaf {
+			os.Exit(1)
+		}
+	}()
+
+	switch pids := fmt.Sprint(os.Getppid(), os.Getpid()); {
+	case *ancestors != "":
+		fmt.Println(*ancestors, os.Getpid())
+		time.Sleep(2 * time.Minute)
+	case *withChild:
+		child := exec.Command("stay", "-ancestors", pids, fmt.Sprint("-deaf=", *deaf))
+		child.Stdout = os.Stdout
+		must(child, child.Start())
+	default:
+		fmt.Println(pids)
+	}
+	must(io.Copy(io.Discard, os.Stdin))
+	printTime()
+	os.Exit(*code)
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,7 +20,9 @@ func addSystemCommands(all map[string]func()) {
 		time.Local = time.UTC
 	}
 	args := os.Args[1:]
+	all["report"] = reportJob
 	all["true"] = func() {}
+	all["cat"] = func() { must(io.Copy(os.Stdout, os.Stdin)) }
 	all["touch"] = func() { appendTo(args[0]) }
 	all["echo"] = func() { fmt.Println(strings.Join(args, " ")) }
 	all["printenv"] = func() { fmt.Println(os.Getenv(args[0])) }

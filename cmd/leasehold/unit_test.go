@@ -137,13 +137,11 @@ func TestInProcess(t *testing.T) {
 		assert.False(t, lines.Scan())
 	})
 	t.Run("output that cannot be written", func(t *testing.T) {
-		full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
-		if err != nil {
-			t.Skip("no /dev/full")
-		}
-		defer full.Close()
+		readOnly, err := os.Open(tempFile(t).Name())
+		require.NoError(t, err)
+		defer readOnly.Close()
 		errs := tempFile(t)
-		assert.Equal(t, codeSystem, run(t.Context(), []string{"list"}, env, os.Stdin, full, errs))
+		assert.Equal(t, codeSystem, run(t.Context(), []string{"list"}, env, os.Stdin, readOnly, errs))
 		assert.Contains(t, contents(t, errs), "cannot write the output")
 	})
 }

@@ -1,3 +1,5 @@
+//go:build unix
+
 package main
 
 import (
@@ -132,10 +134,8 @@ func signalRound(st *sqlite.Store, null *os.File, after time.Duration) (outcome 
 	if err != nil {
 		return "", err
 	}
-	if pid := strings.TrimSpace(string(started)); pid != "" {
-		if state := processState(pid); state != "" {
-			return "", fmt.Errorf("process %s is still alive: %s", pid, state)
-		}
+	if pid, err := strconv.Atoi(strings.TrimSpace(string(started))); err == nil && !isGone(pid) {
+		return "", fmt.Errorf("process %d is still alive", pid)
 	}
 	return during, os.Remove("started")
 }
