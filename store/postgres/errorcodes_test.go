@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"context"
 	"errors"
 	"net"
 	"strings"
@@ -18,34 +17,32 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// refusingServer returns the error of a login that a server answers with this error. Before that, the network ends the
-// driver's attempt with TLS if reset is not nil.
-func refusingServer(t *testing.T, refusal *pgproto3.ErrorResponse, reset error) error {
+// refusingServer returns the error of a login that a server answers with this error. It resets an attempt with TLS.
+func refusingServer(t *testing.T, sslmode string, refusal *pgproto3.ErrorResponse) error {
 	t.Helper()
-	mode := "disable"
-	if reset != nil {
-		mode = "prefer"
-	}
-	cfg, err := pgconn.ParseConfig("postgres://user@127.0.0.1/db?sslmode=" + mode)
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	require.NoError(t, err)
 	var serving sync.WaitGroup
 	defer serving.Wait()
-	cfg.DialFunc = func(context.Context, string, string) (net.Conn, error) {
-		if err := reset; err != nil {
-			reset = nil
-			return nil, err
-		}
-		client, conn := net.Pipe()
-		serving.Go(func() {
-			defer conn.Close()
+	defer listener.Close()
+	serving.Go(func() {
+		for {
+			conn, err := listener.AcceptTCP()
+			if err != nil {
+				return
+			}
 			server := pgproto3.NewBackend(conn, conn)
-			_, _ = server.ReceiveStartupMessage()
-			server.Send(refusal)
-			_ = server.Flush()
-		})
-		return client, nil
-	}
-	_, err = pgconn.ConnectConfig(t.Context(), cfg)
+			hello, _ := server.ReceiveStartupMessage()
+			if _, wantsTLS := hello.(*pgproto3.SSLRequest); wantsTLS {
+				_ = conn.SetLinger(0)
+			} else {
+				server.Send(refusal)
+				_ = server.Flush()
+			}
+			conn.Close()
+		}
+	})
+	_, err = pgconn.Connect(t.Context(), "postgres://user@"+listener.Addr().String()+"/db?sslmode="+sslmode)
 	require.Error(t, err)
 	return err
 }
@@ -68,17 +65,18 @@ func TestMeaningOfARefusedLogin(t *testing.T) {
 		"57P03 the database system is starting up":              servererr.Outage,
 	} {
 		code, text, _ := strings.Cut(answer, " ")
-		err := refusingServer(t, &pgproto3.ErrorResponse{Severity: "FATAL", Code: code, Message: text}, nil)
+		err := refusingServer(t, "disable", &pgproto3.ErrorResponse{Severity: "FATAL", Code: code, Message: text})
 		assert.Equal(t, want, meaningOf(err).Kind, answer)
 	}
 }
 
 func TestRefusalAfterAResetIsAnOutage(t *testing.T) {
+	err := refusingServer(t, "prefer", &pgproto3.ErrorResponse{Severity: "FATAL", Code: "28000"})
 	const onWindows = syscall.Errno(10054)
-	for _, reset := range []error{syscall.ECONNRESET, onWindows} {
-		err := refusingServer(t, &pgproto3.ErrorResponse{Severity: "FATAL", Code: "28000"}, &net.OpError{Op: "read", Err: reset})
-		assert.Equal(t, servererr.Outage, meaningOf(err).Kind, err)
-	}
+	reset, _ := errors.AsType[syscall.Errno](err)
+	require.Contains(t, []syscall.Errno{syscall.ECONNRESET, onWindows}, reset, err)
+	require.Equal(t, "28000", code(err))
+	assert.Equal(t, servererr.Outage, meaningOf(err).Kind, err)
 }
 
 func TestMeaningOfAFailedStatement(t *testing.T) {

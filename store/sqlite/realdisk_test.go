@@ -1,0 +1,54 @@
+package sqlite
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// folderOn returns a new folder below the one that a variable names. Without the variable it skips the test.
+func folderOn(t *testing.T, variable string) string {
+	t.Helper()
+	if os.Getenv(variable) == "" {
+		t.Skip(variable + " is not set")
+	}
+	folder, err := os.MkdirTemp(os.Getenv(variable), "")
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(folder)) })
+	return folder
+}
+
+func TestFullDiskAtOpenIsAnOutage(t *testing.T) {
+	for name, size := range map[string]int{"no room for data": 64 << 10, "no room for a file": 0} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(folderOn(t, "LEASEHOLD_TINY_DISK"), "leases.db")
+			ballast := folderOn(t, "LEASEHOLD_TINY_DISK")
+			for n := 0; os.WriteFile(filepath.Join(ballast, strconv.Itoa(n)), make([]byte, size), 0o600) == nil; n++ {
+				require.Less(t, n, 1000, "the disk is too large to fill")
+			}
+			_, err := Open(path)
+			refused(t, err, store.ErrUnavailable, "open")
+			t.Log(err)
+
+			require.NoError(t, os.RemoveAll(ballast))
+			grant(t, openStore(t, path, systemClock()), claim("job", time.Hour))
+		})
+	}
+}
+
+func TestNetworkShareIsAProblem(t *testing.T) {
+	s := openStore(t, filepath.Join(folderOn(t, "LEASEHOLD_NETWORK_SHARE"), "leases.db"), systemClock())
+	grant(t, s, claim("job", time.Hour))
+	d, _ := diskOf(s.path)
+	assert.True(t, d.finding().Problem)
+	assert.Contains(t, s.Diagnose(t.Context()), d.finding())
+	assert.Contains(t, s.Advice(), d.finding().Found)
+	t.Log(s.Advice())
+}
