@@ -40,12 +40,8 @@ func BenchmarkPostgres(b *testing.B) {
 		}
 		return err
 	}
-	require.NoError(b, pair())
-	floor := onNode(b, "bare insert and delete", 0, nil, pair)
-	measured := func(name string, op func() error) {
-		require.NoError(b, op())
-		onNode(b, name, floor, nil, op)
-	}
+	onNode(b, "bare insert and delete", nil, pair, pair)
+	measured := func(name string, op func() error) { onNode(b, name, nil, op, pair) }
 	measured("acquire and release", func() error { return acquireAndRelease(ctx, st, "bare") })
 	held := store.Claim{Name: "held", Owner: store.NewOwner("bench"), TTL: time.Hour}
 	_, err = st.Acquire(ctx, held)

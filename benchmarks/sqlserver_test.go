@@ -44,12 +44,8 @@ func onServer(b *testing.B, dsn string, work func() engine.Work) {
 	b.Cleanup(func() { require.NoError(b, db.Close()) })
 
 	pair := func() error { return insertAndDelete(ctx, db) }
-	require.NoError(b, pair()) // do not measure what a server does only once per connection and statement
-	floor := onNode(b, "bare insert and delete", 0, work, pair)
-	measured := func(name string, op func() error) {
-		require.NoError(b, op())
-		onNode(b, name, floor, work, op)
-	}
+	onNode(b, "bare insert and delete", work, pair, pair)
+	measured := func(name string, op func() error) { onNode(b, name, work, op, pair) }
 	measured("acquire and release", func() error { return acquireAndRelease(ctx, st, "bare") })
 	held := store.Claim{Name: "held", Owner: store.NewOwner("bench"), TTL: time.Hour}
 	_, err = st.Acquire(ctx, held)
@@ -71,26 +67,37 @@ func onServer(b *testing.B, dsn string, work func() engine.Work) {
 	measured("lock and unlock", func() error { return lockAndUnlock(ctx, locks) })
 }
 
-// onNode returns the time of one operation. It reports the time as a multiple of floor, and the server's work.
-func onNode(b *testing.B, name string, floor time.Duration, work func() engine.Work, op func() error) (each time.Duration) {
+// onNode measures op, and counts the server's work if it can. Then op takes turns with the bare pair, so that a change
+// in the speed of the machine does not change their ratio.
+func onNode(b *testing.B, name string, work func() engine.Work, op, pair func() error) {
 	b.Run(name, func(b *testing.B) {
+		timed := func(f func() error) time.Duration {
+			began := time.Now()
+			require.NoError(b, f())
+			return time.Since(began)
+		}
+		for range 20 { // do not measure what a server does only once per connection and statement
+			timed(op)
+			timed(pair)
+		}
 		var before engine.Work
 		if work != nil {
 			before = work()
 		}
 		loop(b, op)
-		each = b.Elapsed() / time.Duration(b.N)
-		if floor > 0 {
-			b.ReportMetric(float64(each)/float64(floor), "x-bare-pair")
-		}
 		if work != nil {
 			done := work().Sub(before)
 			b.ReportMetric(float64(done.Statements)/float64(b.N), "statements/op")
 			b.ReportMetric(float64(done.Commits)/float64(b.N), "commits/op")
 			b.ReportMetric(float64(done.TableVariables)/float64(b.N), "table-variables/op")
 		}
+		var own, bare time.Duration
+		for range b.N {
+			own += timed(op)
+			bare += timed(pair)
+		}
+		b.ReportMetric(float64(own)/float64(bare), "x-bare-pair")
 	})
-	return each
 }
 
 func insertAndDelete(ctx context.Context, db *sql.DB) error {
