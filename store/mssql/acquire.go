@@ -87,7 +87,8 @@ func acquireBy(t *text, c store.Claim) exchange[attempt] {
 		note = sql.NullString{}
 	}
 	return exchange[attempt]{
-		sql:  t.within(c.TTL),
+		text: t,
+		ttl:  c.TTL,
 		args: []any{nvarchar(c.Name), nvarchar(c.Owner), c.TTL.Milliseconds(), note, nvarchar(c.Place())},
 		scan: func(rows *sql.Rows, attempts []*attempt) error {
 			var row answer
@@ -104,20 +105,22 @@ func acquireBy(t *text, c store.Claim) exchange[attempt] {
 
 func acquireMany(texts *batches, claims []store.Claim) exchange[attempt] {
 	shortest := sharedWait
-	names := make([]string, 0, 2*len(claims)) // those of claim i are at 2i and 2i+1
-	for _, c := range claims {
+	names := make([]string, 2*len(claims)) // all names, and then all places
+	for i, c := range claims {
 		shortest = min(shortest, c.TTL)
-		names = append(names, c.Name, c.Place())
+		names[i], names[len(claims)+i] = c.Name, c.Place()
 	}
 	var written int64
 	return exchange[attempt]{
-		sql: texts.acquireMany.within(shortest),
+		text: &texts.acquireMany,
+		ttl:  shortest,
 		args: []any{
 			encode(len(claims), func(i int) jsonClaim {
 				c := claims[i]
 				return jsonClaim{Name: c.Name, Owner: c.Owner, Milliseconds: c.TTL.Milliseconds(), Text: c.Metadata, Place: c.Place()}
 			}),
 			encode(len(names), func(i int) jsonClaim { return jsonClaim{Name: names[i]} }),
+			len(claims),
 		},
 		scan: func(rows *sql.Rows, attempts []*attempt) error {
 			var row answer
@@ -126,7 +129,7 @@ func acquireMany(texts *batches, claims []store.Claim) exchange[attempt] {
 			if err := row.scan(rows, &stamp, &name); err != nil {
 				return err
 			}
-			i := name / 2
+			i := name % len(claims)
 			if err := checkOrdinal(i, len(claims)); err != nil {
 				return err
 			}

@@ -38,6 +38,9 @@ func number(e mssqldb.Error) int32 {
 	return 0
 }
 
+// onBabelfish reports whether the server is known to be Babelfish.
+func (p *pool) onBabelfish() bool { return p.batches.Load() != nil && !p.decodesJSON.Load() }
+
 // warmParser asks whether the server is Babelfish. If it is, the session parses the usual statements without running
 // them. Each session has a parser of its own, which is slow when it first meets a kind of statement. That is most of
 // what a new session costs there, and a ping does not show it.

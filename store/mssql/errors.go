@@ -69,6 +69,19 @@ func (r reported) has(of set) bool {
 	return false
 }
 
+// unknown reports whether the server has refused a statement with errors that are not in the table. A severity above 16
+// is trouble of the server itself, and does not count.
+func unknown(err error) bool {
+	reported := all(err)
+	for _, row := range meanings {
+		if reported.has(row.numbers) {
+			return false
+		}
+	}
+	answer, ok := errors.AsType[mssqldb.Error](err)
+	return ok && answer.Class <= 16 && !transport(err)
+}
+
 // spoilt reports whether the connection must not be used again. Connections of the same age are then suspect too.
 //
 // Only contention and a wrong configuration show that a session works. After any other error the server may refuse

@@ -49,3 +49,18 @@ func SetDialer(s *Store, dialer mssqldb.Dialer) { s.pool.own.dialer = dialer }
 
 // Slots is the number of statements in flight at which callers begin to share one.
 const Slots = slots
+
+// Prepared returns how many batches the idle sessions of a store from Open have prepared.
+func Prepared(s *Store) (n int) {
+	o := s.pool.sessions.(*ownSessions)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, idle := range o.idle {
+		for _, u := range idle.batches {
+			if u.execute != "" {
+				n++
+			}
+		}
+	}
+	return n
+}

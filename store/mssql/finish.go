@@ -34,7 +34,8 @@ func (a *answer) finished(c store.Claim) bool {
 // finishOne returns finishSQL for a claim whose TTL is the hold.
 func (s *Store) finishOne(c store.Claim) exchange[answer] {
 	return exchange[answer]{
-		sql:  s.sql.finish.within(longestWait),
+		text: &s.sql.finish,
+		ttl:  longestWait,
 		args: []any{nvarchar(c.Name), nvarchar(c.Owner), nvarchar(store.FinishedOwner(c.Owner)), c.TTL.Milliseconds()},
 		scan: func(rows *sql.Rows, answers []*answer) error { return answers[0].scan(rows) },
 	}
@@ -42,7 +43,8 @@ func (s *Store) finishOne(c store.Claim) exchange[answer] {
 
 func finishMany(texts *batches, claims []store.Claim) exchange[answer] {
 	return exchange[answer]{
-		sql: texts.finishMany.within(sharedWait),
+		text: &texts.finishMany,
+		ttl:  sharedWait,
 		args: []any{encode(len(claims), func(i int) jsonClaim {
 			c := claims[i]
 			return jsonClaim{Name: c.Name, Owner: c.Owner, Milliseconds: c.TTL.Milliseconds(), Text: store.FinishedOwner(c.Owner)}

@@ -122,6 +122,15 @@ func TestPoolsGrowWithoutStallingTheServer(t *testing.T) {
 	})
 }
 
+func TestABusyProcessSoonHasASecondConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := open(t, coldServer(t))
+		_, failed := service{handlers: 8, processes: []*mssql.Store{st}, work: 300 * time.Millisecond, window: time.Second}.run(t)
+		assert.Zero(t, failed, "failed Unlocks")
+		assert.Equal(t, 2, mssql.Connections(st))
+	})
+}
+
 // coldServer has the table and two workers. A new connection keeps one of them busy for up to two seconds.
 func coldServer(t *testing.T) *mssqlsim.Server {
 	sim := server(t)
@@ -133,7 +142,7 @@ func coldServer(t *testing.T) *mssqlsim.Server {
 }
 
 // BenchmarkHandlers is the same load on the server in LEASEHOLD_MSSQL_DSN. Each line starts without connections, and
-// takes 30 seconds.
+// takes 25 seconds. x-fewer-handlers compares it with the best line before it.
 func BenchmarkHandlers(b *testing.B) {
 	dsn := os.Getenv(dsnVar)
 	if dsn == "" {
@@ -143,6 +152,7 @@ func BenchmarkHandlers(b *testing.B) {
 	require.NoError(b, err)
 	defer db.Close()
 	for _, processes := range []int{1, 8} {
+		var best float64
 		for _, handlers := range allHandlers {
 			b.Run(fmt.Sprintf("processes=%d/handlers=%d", processes, handlers), func(b *testing.B) {
 				cfg := mssql.Config{Schema: "leasehold_test", Table: fmt.Sprint("Handlers ", time.Now().UnixNano())}
@@ -150,7 +160,7 @@ func BenchmarkHandlers(b *testing.B) {
 				require.NoError(b, err)
 				exec(b, db, schema)
 				b.Cleanup(func() { exec(b, db, "DROP TABLE [leasehold_test].["+cfg.Table+"]") })
-				s := service{handlers: handlers, work: 5 * time.Millisecond, window: 10 * time.Second}
+				s := service{handlers: handlers, work: 5 * time.Millisecond, window: 5 * time.Second}
 				for range processes {
 					st, err := mssql.Open(dsn, cfg)
 					require.NoError(b, err)
@@ -166,6 +176,10 @@ func BenchmarkHandlers(b *testing.B) {
 				b.ReportMetric(rate, "locks/s")
 				b.ReportMetric(float64(failed), "failed-unlocks")
 				b.ReportMetric(float64(connections), "connections")
+				if best > 0 {
+					b.ReportMetric(rate/best, "x-fewer-handlers")
+				}
+				best = max(best, rate)
 			})
 		}
 	}

@@ -63,8 +63,9 @@ type call struct {
 	sql      string
 	args     []any
 
-	// compose, if not nil, returns sql and args when the call has a session.
-	compose func() (sql string, args []any)
+	// compose, if not nil, returns sql and args when the call has a session, and the number of claims in them. Such
+	// calls are the frequent ones.
+	compose func() (sql string, args []any, claims int)
 
 	// cancel says that the statement is cancelled when the caller's context ends. All others continue for up to
 	// [silence], and their answer is returned even if it is late. The caller does not have to wait for it: see package
@@ -74,8 +75,9 @@ type call struct {
 }
 
 var (
-	errNoAnswer = errors.New("the server's answer is incomplete")
-	errSilence  = fmt.Errorf("no answer within %v", silence)
+	errNoAnswer  = errors.New("the server's answer is incomplete")
+	errSomeClaim = errors.New("the server may have refused one claim of many")
+	errSilence   = fmt.Errorf("no answer within %v", silence)
 )
 
 // errCrowded is the error of a call whose context has ended before it got a session.
@@ -123,7 +125,14 @@ func (p *pool) send(ctx context.Context, c call, begin func(), scan func(*sql.Ro
 	if err != nil {
 		return false, err
 	}
-	defer func() { p.sessions.put(s, err) }()
+	var claims int
+	defer func() {
+		if claims > 1 && unknown(err) {
+			p.sessions.put(s, errSomeClaim) // if the session is at fault, a single claim will show it
+		} else {
+			p.sessions.put(s, err)
+		}
+	}()
 	if c.priority != ordinary {
 		defer p.watchOverdue(ctx)()
 	}
@@ -133,9 +142,15 @@ func (p *pool) send(ctx context.Context, c call, begin func(), scan func(*sql.Ro
 		defer end()
 	}
 	if c.compose != nil {
-		c.sql, c.args = c.compose()
+		c.sql, c.args, claims = c.compose()
+		if p.own != nil && p.onBabelfish() { // a pool of the application resets the session after each call
+			c.sql, err = s.shorten(ctx, c.sql, c.args)
+		}
 	}
-	rows, err := s.conn.QueryContext(ctx, c.sql, c.args...)
+	var rows *sql.Rows
+	if err == nil {
+		rows, err = s.conn.QueryContext(ctx, c.sql, c.args...)
+	}
 	if errors.Is(err, driver.ErrBadConn) {
 		return false, err // the driver returns this only if the server cannot have received the whole request
 	}

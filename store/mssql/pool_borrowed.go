@@ -186,7 +186,7 @@ func (b *borrowedSessions) open(ctx context.Context, c call, l *login) (*session
 	ctx, cancel := context.WithTimeout(ctx, silence)
 	defer cancel()
 	s := &session{conn: conn}
-	cost, err := s.greet(ctx, roundTrip, conn.PingContext)
+	cost, err := s.greet(ctx, roundTrip)
 	return s, cost, err
 }
 

@@ -19,6 +19,7 @@ type growth struct {
 	cost     time.Duration // how long the server worked for the first answer of that session
 	failure  error         // why it failed; nil if it did not
 	pauseEnd time.Time
+	opened   bool // a login has succeeded
 }
 
 // login is a session that has not answered yet.
@@ -31,6 +32,11 @@ const (
 	// The pause after a new session is up to pauseFactor times its cost, and at most maxPause.
 	pauseFactor = 100
 	maxPause    = 4 * time.Minute
+
+	// With a single session, client and server wait for each other. So the pause after the first one has a smaller
+	// factor, if Unlocks and renewals would survive another delay of its cost.
+	firstPauseFactor = 2
+	bearableCost     = 4 * time.Second
 
 	// During that pause a call waits at most maxPatience while no session answers, and a renewal renewalPatience.
 	maxPatience     = 8 * time.Second
@@ -103,6 +109,11 @@ func (g *growth) end(l *login, cost time.Duration, err error) {
 	if err != nil {
 		g.cost = max(cost, failureCost)
 	}
+	pause := pauseFactor * g.cost
+	if err == nil && !g.opened && cost < bearableCost {
+		pause = firstPauseFactor * g.cost
+	}
+	g.opened = g.opened || err == nil
 	// Processes that have started together must not grow together.
-	g.pauseEnd = g.ended.Add(backoff.Jitter(min(pauseFactor*g.cost, maxPause)))
+	g.pauseEnd = g.ended.Add(backoff.Jitter(min(pause, maxPause)))
 }

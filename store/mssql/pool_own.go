@@ -306,20 +306,26 @@ func (o *ownSessions) connect(l *login) (_ *session, cost time.Duration, _ error
 	l.accepted = true
 	o.mu.Unlock()
 	s := &session{conn: conn, replaceAt: time.Now().Add(maxAge)}
-	cost, err = s.greet(o.ctx, s.roundTrip(), func(ctx context.Context) error {
-		if o.underLoad() {
-			return s.warmParser(ctx)
-		}
-		return conn.PingContext(ctx)
-	})
-	return s, cost, err
+	roundTrip := s.roundTrip()
+	if cost, err = s.greet(o.ctx, roundTrip); err != nil || !o.mayWarm(l) {
+		return s, cost, err
+	}
+	began := time.Now()
+	if err = s.warmParser(o.ctx); err != nil {
+		s.close()
+	}
+	return s, cost + time.Since(began) - roundTrip, err
 }
 
-// underLoad reports whether a new session is for many calls. A lone call, or a renewal, should get it without delay.
-func (o *ownSessions) underLoad() bool {
+// mayWarm reports whether there is time to warm a new session. A renewal should get it without delay. So should a lone
+// call, unless other sessions are answering.
+func (o *ownSessions) mayWarm(l *login) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return len(o.waiting) > 1 && o.waiting[0].priority != renewing
+	if len(o.waiting) > 0 && o.waiting[0].priority == renewing {
+		return false
+	}
+	return len(o.waiting) > 1 || o.count > 0 && o.answered.After(l.began)
 }
 
 // failWaiters ends the wait of all calls. Called with mu held.

@@ -99,6 +99,8 @@ func TestRealServer(t *testing.T) {
 		})
 		require.NoError(t, s.EnsureSchema(t.Context()))
 		sharedCases(t, s)
+		repeatedCases(t, s, db)
+		assert.Equal(t, babelfish, mssql.Prepared(s) > 0)
 	})
 
 	t.Run("conformance, with the permissions of Grants only", func(t *testing.T) {

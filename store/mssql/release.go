@@ -56,7 +56,8 @@ func (s *Store) expel(ctx context.Context, statement, name, owner string) error 
 
 func (s *Store) releaseOne(c store.Claim) exchange[deletion] {
 	return exchange[deletion]{
-		sql:      s.sql.release.within(longestWait),
+		text:     &s.sql.release,
+		ttl:      longestWait,
 		args:     []any{nvarchar(c.Name), nvarchar(c.Owner), nvarchar(store.Place(c.Name))},
 		scan:     func(rows *sql.Rows, d []*deletion) error { return rows.Scan(&d[0].deleted, &d[0].placed) },
 		repeated: func(d deletion) bool { return !d.deleted },
@@ -68,18 +69,26 @@ func releaseMany(texts *batches, claims []store.Claim) exchange[deletion] {
 	for i, c := range claims {
 		ordinals[c.Name] = i
 	}
+	deleted := &deletion{deleted: true}
 	return exchange[deletion]{
-		sql: texts.releaseMany.within(sharedWait),
+		text: &texts.releaseMany,
+		ttl:  sharedWait,
 		args: []any{encode(len(claims), func(i int) jsonClaim {
 			return jsonClaim{Name: claims[i].Name, Owner: claims[i].Owner, Place: store.Place(claims[i].Name)}
-		})},
+		}), len(claims)},
 		scan: func(rows *sql.Rows, deletions []*deletion) error {
-			var name string
-			err := rows.Scan(&name)
-			if i, ok := ordinals[name]; ok {
-				deletions[i] = &deletion{deleted: true}
+			var name sql.NullString
+			if err := rows.Scan(&name); err != nil {
+				return err
 			}
-			return err
+			if i, ok := ordinals[name.String]; ok {
+				deletions[i] = deleted
+			} else if !name.Valid { // all of them
+				for i := range deletions {
+					deletions[i] = deleted
+				}
+			}
+			return nil
 		},
 	}
 }

@@ -49,7 +49,8 @@ type session struct {
 	answered  time.Time // when it last answered
 	failed    bool      // that answer was an error
 	replaceAt time.Time
-	replaced  bool // its successor works
+	replaced  bool             // its successor works
+	batches   map[string]usage // by text; only on Babelfish
 }
 
 // slowGreeting is the cost above which a server counts as cold or busy.
@@ -57,14 +58,14 @@ const slowGreeting = 10 * time.Millisecond
 
 // greet waits for the first answer on a new connection. It returns how much longer than a round trip that took.
 //
-// After a slow answer it calls again, and adds that time. Other processes may be starting too, and the one that the
+// After a slow answer it asks again, and adds that time. Other processes may be starting too, and the one that the
 // server has served first would not notice the queue behind it.
-func (s *session) greet(ctx context.Context, roundTrip time.Duration, again func(context.Context) error) (cost time.Duration, err error) {
+func (s *session) greet(ctx context.Context, roundTrip time.Duration) (cost time.Duration, err error) {
 	began := time.Now()
 	err = s.conn.PingContext(ctx)
 	cost = time.Since(began) - roundTrip
 	if err == nil && cost >= slowGreeting {
-		err = again(ctx)
+		err = s.conn.PingContext(ctx)
 		cost = time.Since(began) - 2*roundTrip
 	}
 	if err != nil {
@@ -78,6 +79,7 @@ func (s *session) greet(ctx context.Context, roundTrip time.Duration, again func
 func (s *session) prepare(ctx context.Context) bool {
 	return s.withConnection(func(c *connection) error {
 		if s.failed || c.sockets.ended() {
+			clear(s.batches) // the server forgets them too
 			return c.ResetSession(ctx)
 		}
 		return nil

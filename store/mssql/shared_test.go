@@ -91,6 +91,51 @@ func sharedCases(t *testing.T, st *mssql.Store) {
 	assert.Greater(t, counts.Releases.Load(), releases)
 }
 
+func TestRepeatedStatementsGiveEachCallerItsAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newSharing(t)
+		repeatedCases(t, r.Store, database(t, r.sim))
+	})
+}
+
+// repeatedCases uses each statement so often that sessions on Babelfish prepare it, before and after an error.
+func repeatedCases(t *testing.T, st *mssql.Store, db *sql.DB) {
+	const n = 8
+	var latest [n]store.Lease
+	claims := make([]store.Claim, n)
+	for round := range 60 {
+		atOnce(n, func(i int) {
+			claims[i] = claim(fmt.Sprint("größe 😼 ", i), time.Hour)
+			row, err := st.Acquire(t.Context(), claims[i])
+			assert.NoError(t, err)
+			assert.Equal(t, claims[i].Name, row.Name)
+			assert.Greater(t, row.Token, latest[i].Token)
+			assert.True(t, row.Acquired.After(latest[i].Acquired))
+			latest[i] = row
+		})
+		var want [n]error
+		var tx *sql.Tx
+		switch {
+		case round == 30:
+			tx = begin(t, db, sql.LevelReadCommitted)
+			require.NoError(t, st.Fence(t.Context(), tx, latest[4]))
+			want[4] = store.ErrUnavailable
+		case round%2 == 1:
+			require.NoError(t, release(t, st, claims[4]).Err)
+			want[4] = store.ErrLost
+		}
+		results, err := st.Release(t.Context(), claims)
+		require.NoError(t, err)
+		for i, r := range results {
+			assert.ErrorIs(t, r.Err, want[i], "round %d, claim %d", round, i)
+		}
+		if tx != nil {
+			require.NoError(t, tx.Commit())
+			require.NoError(t, release(t, st, claims[4]).Err)
+		}
+	}
+}
+
 // sharing is a store with warm sessions, whose statements take a millisecond of fake time.
 type sharing struct {
 	*mssql.Store
@@ -180,6 +225,60 @@ func TestOneClaimDoesNotHarmItsNeighbours(t *testing.T) {
 		assert.NoError(t, <-errs[0])
 		assert.ErrorIs(t, <-errs[1], store.ErrHeld)
 		assert.NoError(t, <-errs[2])
+	})
+}
+
+func TestNeighboursOfAFailedClaimStillShareStatements(t *testing.T) {
+	for name, c := range map[string]struct {
+		number int32
+		times  int
+		want   error
+	}{
+		"a lost race":      {number: 2627, times: 1},
+		"a refused text":   {number: 2628, want: store.ErrMisconfigured},
+		"an unknown error": {number: 537, want: store.ErrUnavailable},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			r, claims := newSharing(t), make([]store.Claim, 200)
+			for i := range claims {
+				claims[i] = claim(fmt.Sprint("order/", i), time.Hour)
+			}
+			const bad = 100
+			fault := r.sim.Wire.Inject(tds.Fault{
+				Match: tds.Match{Func: func(s tds.Subject) bool { return containsParameter(s, claims[bad].Owner) }},
+				Place: tds.AtRequest, Effect: tds.Fail(tds.Message{Number: c.number, Class: 16}), Times: c.times,
+			})
+			sent := requests(r.sim, func() {
+				for i, err := range r.together(r.acquire, claims...) {
+					if i == bad {
+						assert.ErrorIs(t, <-err, c.want)
+					} else {
+						assert.NoError(t, <-err)
+					}
+				}
+			})
+			assert.Positive(t, fault.Count())
+			assert.Less(t, sent, len(claims)/2)
+		})
+	}
+}
+
+func TestReleasesOfLockedRowsLeaveRoomForOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newSharing(t)
+		tx := begin(t, database(t, r.sim), sql.LevelReadCommitted)
+		var blocked sync.WaitGroup
+		for i := range 20 {
+			fenced, free := claim(fmt.Sprint("fenced/", i), time.Hour), claim("free", time.Hour)
+			require.NoError(t, r.Fence(t.Context(), tx, grant(t, r, fenced)))
+			blocked.Go(func() { assert.NoError(t, r.release(fenced)) })
+			grant(t, r, free)
+			began := time.Now()
+			assert.NoError(t, r.release(free))
+			assert.Less(t, time.Since(began), 70*time.Millisecond, "beside %d locked rows", i+1)
+		}
+		require.NoError(t, tx.Commit())
+		blocked.Wait()
 	})
 }
 

@@ -36,8 +36,10 @@ const head = settingsSQL + `SET LOCK_TIMEOUT {wait};
 `
 
 // declare starts the declaration of a batch's variables. declareRow adds the name and the owner of a row.
+//
+// DATETIMEOFFSET means DATETIMEOFFSET(7). For the long form Babelfish writes a warning and the whole batch to its log.
 const (
-	declare    = `DECLARE @now DATETIMEOFFSET(7) = SYSUTCDATETIME()`
+	declare    = `DECLARE @now DATETIMEOFFSET = SYSUTCDATETIME()`
 	declareRow = declare + `, @name NVARCHAR(200) = @p1, @owner NVARCHAR(128) = @p2`
 )
 
@@ -70,7 +72,7 @@ const readBothSQL = `SELECT @done, @now, {columns}, [RowVersion] FROM {table} WI
 // checked when the row is locked, so they hold under every isolation level. Then takeSQL deletes the place, unless
 // another owner has it. The claim no longer needs it, or takes it again. An error with the place does not affect the
 // grant.
-const takeSQL = head + declareRow + `, @place NVARCHAR(200) = @p5, @ttl INT = @p3, @until DATETIMEOFFSET(7), @done INT;
+const takeSQL = head + declareRow + `, @place NVARCHAR(200) = @p5, @ttl INT = @p3, @until DATETIMEOFFSET, @done INT;
 SET @until = DATEADD(millisecond, @ttl, @now);
 BEGIN TRANSACTION;
 UPDATE {table} SET OwnerInstanceId = @owner, AcquiredAtUtc = CASE WHEN ExpiresAtUtc > @now THEN AcquiredAtUtc ELSE @now END,
@@ -114,8 +116,8 @@ const readSQL = `SELECT 0, SYSDATETIMEOFFSET(), {columns} FROM {table} WHERE Lea
 
 // renewSQL renews one lease, and waits if its row is locked. It reads a renewed row before it commits: after that, a
 // break, a release or another renewal may change it. It sends the row later, so that no lock waits for the client.
-const renewSQL = head + declareRow + `, @ttl INT = @p3, @until DATETIMEOFFSET(7), @done INT,
-	@stored NVARCHAR(200), @acquired DATETIMEOFFSET(7), @metadata NVARCHAR(1024);
+const renewSQL = head + declareRow + `, @ttl INT = @p3, @until DATETIMEOFFSET, @done INT,
+	@stored NVARCHAR(200), @acquired DATETIMEOFFSET, @metadata NVARCHAR(1024);
 SET @until = DATEADD(millisecond, @ttl, @now);
 BEGIN TRANSACTION;
 ` + renewRowSQL + `IF @done = 1 SELECT @stored = LeaseName, @acquired = AcquiredAtUtc, @until = ExpiresAtUtc, @metadata = Metadata FROM {table} WHERE LeaseName = @name;
@@ -165,8 +167,8 @@ INSERT INTO @claims (Ordinal, Name, Owner, TTL) SELECT i, n, o, t FROM OPENJSON(
 `
 
 // rowsSQL declares a table for rows that are sent later, when no lock is held.
-const rowsSQL = `DECLARE @rows TABLE (Done INT, Ordinal INT, LeaseName NVARCHAR(200), OwnerInstanceId NVARCHAR(128), AcquiredAtUtc DATETIMEOFFSET(7),
-	RenewedAtUtc DATETIMEOFFSET(7), ExpiresAtUtc DATETIMEOFFSET(7), Metadata NVARCHAR(1024));
+const rowsSQL = `DECLARE @rows TABLE (Done INT, Ordinal INT, LeaseName NVARCHAR(200), OwnerInstanceId NVARCHAR(128), AcquiredAtUtc DATETIMEOFFSET,
+	RenewedAtUtc DATETIMEOFFSET, ExpiresAtUtc DATETIMEOFFSET, Metadata NVARCHAR(1024));
 `
 
 // renewManySQL renews many leases in one statement. Before it commits, it reads which rows have the expiry of a
@@ -189,7 +191,7 @@ const rowOfClaim = `l.LeaseName = c.Name AND CAST(l.OwnerInstanceId AS VARBINARY
 // renewEachSQL renews @p2 leases one by one, each in a separate transaction and without hints. For each it returns 1 if
 // it was renewed; 0 if not, with the current row if there is one; -1 if another session has locked the row, or has
 // changed it right after the renewal. It waits only for the first locked row.
-const renewEachSQL = head + claimsSQL + declare + `, @n INT = 0, @name NVARCHAR(200), @owner NVARCHAR(128), @ttl INT, @until DATETIMEOFFSET(7), @done INT;
+const renewEachSQL = head + claimsSQL + declare + `, @n INT = 0, @name NVARCHAR(200), @owner NVARCHAR(128), @ttl INT, @until DATETIMEOFFSET, @done INT;
 ` + rowsSQL + `WHILE @n < @p2
 BEGIN
 	SELECT @name = Name, @owner = Owner, @ttl = TTL FROM @claims WHERE Ordinal = @n;

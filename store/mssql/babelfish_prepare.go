@@ -1,0 +1,71 @@
+package mssql
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strings"
+)
+
+// prepareAfter is how often a session sends the text of a batch before it spends a round trip on preparing it.
+const prepareAfter = 8
+
+// prepareSQL returns a handle for the batch @p2, whose parameters are @p1. The session still plans each execution:
+// a plan that was made for an empty table would go on scanning it.
+const prepareSQL = `DECLARE @handle INT, @mode NVARCHAR(20) = set_config('plan_cache_mode', 'force_custom_plan', false);
+EXEC sp_prepare @handle OUTPUT, @p1, @p2;
+SELECT @handle;`
+
+// usage is what a session knows about one batch.
+type usage struct {
+	times   int
+	execute string // runs the prepared batch; empty if there is none
+}
+
+// shorten returns the text to send for a batch on Babelfish. SQL Server finds a compiled batch by its text. Babelfish
+// compiles it each time, which takes longer than to run it. So a session prepares the batches that it uses often.
+func (s *session) shorten(ctx context.Context, batch string, args []any) (string, error) {
+	if s.batches == nil {
+		s.batches = map[string]usage{}
+	}
+	u := s.batches[batch]
+	if u.execute != "" {
+		return u.execute, nil
+	}
+	var err error
+	if u.times++; u.times == prepareAfter {
+		u.execute, err = s.prepareBatch(ctx, batch, args)
+	}
+	s.batches[batch] = u
+	if len(all(err)) > 0 && !transport(err) {
+		return batch, nil // a server that refuses to prepare the batch may still run it
+	}
+	return batch, err
+}
+
+// prepareBatch returns a statement that runs the batch with arguments like these.
+func (s *session) prepareBatch(ctx context.Context, batch string, args []any) (execute string, _ error) {
+	names, declarations := make([]string, len(args)), make([]string, len(args))
+	for i, arg := range args {
+		names[i] = fmt.Sprint("@p", i+1)
+		declarations[i] = names[i] + " " + sqlType(arg)
+	}
+	rows, err := s.conn.QueryContext(ctx, prepareSQL, nvarchar(strings.Join(declarations, ", ")), nvarchar(batch))
+	if err != nil {
+		return "", err
+	}
+	var handle int
+	if err := drain(rows, func() {}, func(rows *sql.Rows) error { return rows.Scan(&handle) }); err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("EXEC sp_execute %d, %s;", handle, strings.Join(names, ", ")), nil
+}
+
+// sqlType returns the type of an argument of an [exchange], which is a number or a text.
+func sqlType(arg any) string {
+	switch arg.(type) {
+	case int, int64:
+		return "BIGINT"
+	}
+	return "NVARCHAR(MAX)"
+}
