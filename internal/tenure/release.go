@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/backoff"
@@ -68,17 +69,13 @@ type (
 // retry sends a Release until one succeeds. The success of an abandoned one counts too, because the store may be slow.
 func (t *Tenure) retry(ctx context.Context, within time.Duration, send send) (store.Lease, error) {
 	began, unclear := time.Now(), false
-	ctx, stop := context.WithCancel(ctx)
+	needed, stop := context.WithCancel(ctx)
 	defer stop()
-	released := make(chan store.Lease, 1)
+	var released atomic.Pointer[store.Lease]
 	late := func(results []store.Result, err error) {
-		if err != nil || results[0].Err != nil {
-			return // the next Release decides
-		}
-		select {
-		case released <- results[0].Lease:
+		if err == nil && results[0].Err == nil { // otherwise the next Release decides
+			released.Store(&results[0].Lease)
 			stop()
-		default:
 		}
 	}
 	limit := t.limit
@@ -95,15 +92,14 @@ func (t *Tenure) retry(ctx context.Context, within time.Duration, send send) (st
 		if failed, ok := errors.AsType[*store.UnavailableError](err); ok {
 			wait, why = max(wait, failed.RetryAfter), failed.Err
 		}
+		ctx = needed // the first attempt has none before it that could succeed
 		again := wait < within-time.Since(began) && backoff.Sleep(ctx, wait)
-		select {
-		case row := <-released:
+		if row := released.Load(); row != nil {
 			t.mu.Lock()
 			defer t.mu.Unlock()
 			t.state = t.state.on(evRelease)
 			t.placed, t.minHold, t.deleted, t.unreleased, t.broken = false, 0, t.valid, false, false
-			return row, nil
-		default:
+			return *row, nil
 		}
 		if again {
 			continue

@@ -81,6 +81,9 @@ type notes struct {
 
 	probe  func(error) // reports the result of the last call that gobreaker has allowed
 	probed time.Time   // when that call, or another probe beside it, was sent
+
+	burst time.Time // when the latest burst of calls began
+	calls int       // in that burst
 }
 
 var (
@@ -162,7 +165,7 @@ func (s *Store) changed(_ string, from, to gobreaker.State) {
 	s.notes.Lock()
 	defer s.notes.Unlock()
 	st := State{Phase: phaseOf(to)}
-	s.notes.probe = nil // it belongs to the last phase
+	s.notes.probe, s.notes.calls = nil, 0 // they belong to the last phase
 	if st.Phase == Open {
 		s.notes.opened = time.Now()
 		if phaseOf(from) == HalfOpen {
@@ -287,11 +290,26 @@ func (s *Store) watch(ctx context.Context, done func(error), successes bool) (re
 			done(verdict)
 		})
 	}
+	if s.crowded() {
+		return settle
+	}
 	stop := context.AfterFunc(ctx, func() { settle(ended(ctx)) })
 	return func(verdict error) {
 		stop()
 		settle(verdict)
 	}
+}
+
+// crowded counts a call, and reports whether more than Failures have begun within a millisecond. If the store hangs, the
+// first ones are enough to show it. So the others count when they return, which costs much less.
+func (s *Store) crowded() bool {
+	s.notes.Lock()
+	defer s.notes.Unlock()
+	if time.Since(s.notes.burst) >= time.Millisecond {
+		s.notes.burst, s.notes.calls = time.Now(), 0
+	}
+	s.notes.calls++
+	return s.notes.calls > s.cfg.Failures
 }
 
 // verdict returns what the outcome of a call says about the store.

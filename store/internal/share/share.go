@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -81,6 +82,7 @@ func (q *Queue[R, A]) Do(ctx context.Context, request R) (none A, _ error) {
 	q.mu.Lock()
 	c.element = q.waiting.PushBack(c)
 	q.admit()
+	waited := c.element != nil
 	q.mu.Unlock()
 
 	select {
@@ -92,6 +94,9 @@ func (q *Queue[R, A]) Do(ctx context.Context, request R) (none A, _ error) {
 		<-c.ready
 	}
 	if !c.started.IsZero() {
+		if waited {
+			runtime.Gosched() // callers who are about to join need only CPU time, and make the statement larger
+		}
 		q.send(c)
 	}
 	if c.err != nil {
