@@ -18,7 +18,8 @@ func (s *Store) Renew(ctx context.Context, claims []store.Claim) ([]store.Result
 }
 
 // Release implements [store.Store]. Concurrent calls for one claim each share a statement. It takes a second round trip
-// only if another session has locked some of the rows, or if a grant has left its place behind.
+// only if another session has locked some of the rows, if such a claim has no row, or if a grant has left its place
+// behind.
 func (s *Store) Release(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
 	return s.releases.do(ctx, claims, store.Claim.ValidateKey)
 }
@@ -30,9 +31,10 @@ func (s *Store) newRenewals() *batch {
 }
 
 func (s *Store) newReleases() *batch {
-	return sharing(&batch{pool: s.pool, op: "release", sql: s.sql.release, channel: s.channel, args: func(claims []store.Claim, wait, channel string) []any {
+	b := &batch{pool: s.pool, op: "release", sql: s.sql.release, channel: s.channel, args: func(claims []store.Claim, wait, channel string) []any {
 		return []any{column(claims, func(c store.Claim) string { return store.Place(c.Name) }), wait, channel}
-	}})
+	}}
+	return b.share(s.sql.delete, "busy")
 }
 
 // batch is an operation whose statement begins with batchSQL.

@@ -29,7 +29,8 @@ func (s *Store) Finish(ctx context.Context, c store.Claim, hold time.Duration) (
 
 // newFinishes returns the batch of finishSQL. The TTL of its claims is their hold.
 func (s *Store) newFinishes() *batch {
-	return sharing(&batch{pool: s.pool, op: "finish", sql: s.sql.finish, args: func(claims []store.Claim, wait, _ string) []any {
+	b := &batch{pool: s.pool, op: "finish", sql: s.sql.finish, args: func(claims []store.Claim, wait, _ string) []any {
 		return []any{column(claims, millisOf), wait, column(claims, func(c store.Claim) string { return store.FinishedOwner(c.Owner) })}
-	}})
+	}}
+	return b.share(b.sql.skip, "lost")
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -75,15 +76,19 @@ func (s *Store) sendGrants(ctx context.Context, sql string, take func() []store.
 	return answers, err
 }
 
-// sharing gives a batch the queue in which calls for one claim share its statement.
-func sharing(b *batch) *batch {
+// share gives a batch the queue in which calls for one claim share the statement sql. A claim that is missing from its
+// answer gets the state missing.
+func (b *batch) share(sql, missing string) *batch {
 	b.queue = &share.Queue[store.Claim, outcome]{
 		Op: b.op, Key: nameOf, Slots: slots, Patience: overdue, Shared: &sharecount.Postgres.Releases,
 		Send: func(ctx context.Context, take func() []store.Claim) ([]outcome, error) {
 			var claims []store.Claim
-			outcomes, err := b.send(ctx, b.sql.skip, briefly, func() []store.Claim { claims = take(); return claims })
+			outcomes, err := b.send(ctx, sql, briefly, func() []store.Claim { claims = take(); return claims })
 			if askAlone(claims, err) {
 				return column(claims, func(store.Claim) outcome { return outcome{state: "busy"} }), nil
+			}
+			for i := range outcomes {
+				outcomes[i].state = cmp.Or(outcomes[i].state, missing)
 			}
 			return outcomes, err
 		},

@@ -10,7 +10,8 @@ import (
 //
 //   - The state of a row counts when the row is locked. The statement's snapshot may be older.
 //   - The clock is read once. Two readings differ by microseconds.
-//   - Rows are locked in one order: first names, then places, each sorted. So two statements cannot deadlock.
+//   - Rows are locked in one order: first names, then places, each sorted. So two statements cannot deadlock. Only passSQL and
+//     deleteSQL need no order: they skip locked rows.
 //   - set_config(…, true) changes a setting until the end of the transaction. So the settings of a session do not matter, and a
 //     pooler may give each transaction another session.
 //   - The table may have further columns with any names. So a statement names the table's columns, and where the table is
@@ -43,10 +44,11 @@ const planSQL = `SELECT set_config('plan_cache_mode', 'force_generic_plan', true
 //
 // It skips locked rows. It can only wait for a row that another session has written since the statement began, or has
 // not committed yet, and then for $6 at most.
-const grantSQL = `WITH clock AS MATERIALIZED (
-	SELECT clock_timestamp() AS now, set_config('lock_timeout', $6, true), {durable}
-), seen AS MATERIALIZED (
-	SELECT clock.now, c.*, l.* FROM clock, unnest($1::text[], $2::text[], $3::bigint[], $4::text[], $5::text[]) AS c (wanted, claimant, ttl, note, place)
+const grantSQL = `WITH seen AS MATERIALIZED (
+	SELECT c.*, l.* FROM (
+		SELECT now, unnest($1::text[]), unnest($2::text[]), unnest($3::bigint[]), unnest($4::text[]), unnest($5::text[])
+		FROM (SELECT clock_timestamp() AS now, set_config('lock_timeout', $6, true), {durable}) AS clock
+	) AS c (now, wanted, claimant, ttl, note, place)
 	LEFT JOIN LATERAL (SELECT {columns of l} FROM {table} AS l WHERE l.name = c.wanted LIMIT 1) AS l ON true
 ), granted AS (
 	INSERT INTO {table} AS l ({columns}) SELECT wanted, claimant, now, now, now + ttl * interval '1 ms', nullif(note, '') FROM seen AS s
@@ -171,6 +173,21 @@ SELECT n, CASE WHEN expires > now THEN 'done' ELSE 'lost' END, now, {columns}, p
 	SELECT p.owner = k.owner AS own, CASE WHEN $5 <> '' THEN pg_notify($5, k.name) END FROM {table} AS p WHERE p.name = k.more AND p.expires > clock.now
 ) AS p ON true` + restSQL
 
+// deleteSQL is releaseSQL for the usual case, at two thirds of the cost. A claim whose row is locked, or is not its own,
+// is missing from the answer.
+//
+// If xmax is zero, no session has locked or changed the row, so it needs no second look. Should one do so before the
+// DELETE, that waits for $4 at most, and checks the row again.
+const deleteSQL = `DELETE FROM {table} AS l USING (
+	SELECT now, generate_subscripts($1::text[], 1)::bigint, unnest($1::text[]), unnest($2::text[]), unnest($3::text[])
+	FROM (SELECT clock_timestamp() AS now, set_config('lock_timeout', $4, true), {durable}) AS clock
+) AS c (now, n, wanted, claimant, place)
+WHERE l.name = ANY (ARRAY[c.wanted]) AND l.owner = ANY (ARRAY[c.claimant])
+	AND (l.xmax = 0 OR (SELECT true FROM {table} AS k WHERE k.name = c.wanted AND k.owner = l.owner FOR UPDATE SKIP LOCKED))
+RETURNING c.n, CASE WHEN l.expires > c.now THEN 'done' ELSE 'lost' END, c.now, {columns of l}, (SELECT own FROM (
+	SELECT p.owner = l.owner AS own, CASE WHEN $5 <> '' THEN pg_notify($5, l.name) END FROM {table} AS p WHERE p.name = c.place AND p.expires > c.now
+) AS p) IS TRUE`
+
 // finishSQL gives the claims' live rows to the owners in $5, and keeps them until $3 ms after they were acquired; or
 // after now, if the clock was set back. A row for which that time is over is not in the answer.
 const finishSQL = batchSQL + `kept AS (
@@ -209,7 +226,7 @@ WHERE name = $1 AND owner = $2 AND expires > clock.now RETURNING clock.now, {col
 
 // statements contains the statements for one table.
 type statements struct {
-	grant, pass, acquire, get, list, breakLease, reopen, inside, fence, sweep, look, survey string
+	grant, pass, acquire, delete, get, list, breakLease, reopen, inside, fence, sweep, look, survey string
 
 	renew, release, finish versions
 }
@@ -230,6 +247,7 @@ func newStatements(t table) *statements {
 	return &statements{
 		grant:   text(grantSQL),
 		pass:    text(passSQL),
+		delete:  text(deleteSQL),
 		survey:  text(surveySQL),
 		acquire: text(acquireSQL, "{lasting}", strings.NewReplacer("{row}", "l", "{now}", "excluded.renewed").Replace(lasting)),
 		renew:   both(renewSQL, "{type}", "bigint", "{lock}", "NO KEY UPDATE", "{lasting}", renewed),
