@@ -81,10 +81,10 @@ func (q *nameQueue) advance() {
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		q.asked, q.cancel = time.Now(), cancel
-		t, timing := q.tenure, q.timing
+		t, timing, waits, waited := q.tenure, q.timing, step.Waits, step.Waited
 		c.tasks.start(func() {
 			defer cancel()
-			q.ask(ctx, t, timing, step)
+			q.ask(ctx, t, timing, waits, waited)
 		})
 	case queue.Cancel:
 		q.cancel()
@@ -98,9 +98,9 @@ func (q *nameQueue) advance() {
 }
 
 // ask sends one request for the callers in line. If the name is granted, the first caller gets the guard.
-func (q *nameQueue) ask(ctx context.Context, t *tenure.Tenure, timing timing, step queue.Step) {
+func (q *nameQueue) ask(ctx context.Context, t *tenure.Tenure, timing timing, waits bool, waited time.Duration) {
 	c, began := q.client, time.Now()
-	a := c.request(ctx, t, timing, step.Waits, step.Waited, func(why error) {
+	a := c.request(ctx, t, timing, waits, waited, func(why error) {
 		q.last, q.asked = why, time.Time{} // the store has answered: the previous holder is gone
 	})
 
@@ -126,7 +126,7 @@ func (q *nameQueue) ask(ctx context.Context, t *tenure.Tenure, timing timing, st
 		q.refuseNested(a.Held.Lease.Owner)
 		q.rules.Notified = c.listener.active
 		q.rules.Refused(now, began, a.Held)
-		if step.Waits && len(q.waiters) > 0 {
+		if waits && len(q.waiters) > 0 {
 			c.listen(q)
 		}
 	case tenure.Postponed:
@@ -172,7 +172,9 @@ func (q *nameQueue) released(h *heldLock) {
 	if q.holder != h {
 		q.rules.MayBeFree(time.Now()) // the lock was lost earlier, but its row stayed until now
 	} else {
-		q.last, q.holder = h.refusal(), nil
+		if q.holder = nil; len(q.waiters) > 0 {
+			q.last = h.refusal()
+		}
 		q.rules.Released(time.Now())
 	}
 	q.advance()

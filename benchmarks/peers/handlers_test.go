@@ -22,7 +22,7 @@ import (
 
 const (
 	connections = 24 // of each client: as many as postgres.Open allows
-	turns       = 3  // the clients take turns, so that a change of the machine's speed affects all; the median counts
+	turns       = 5  // the clients take turns, so that a change of the machine's speed affects all; the median counts
 	turnLasts   = time.Second
 )
 

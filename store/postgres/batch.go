@@ -32,7 +32,7 @@ func (s *Store) newRenewals() *batch {
 
 func (s *Store) newReleases() *batch {
 	b := &batch{pool: s.pool, op: "release", sql: s.sql.release, channel: s.channel, args: func(claims []store.Claim, wait, channel string) []any {
-		return []any{column(claims, func(c store.Claim) string { return store.Place(c.Name) }), wait, channel}
+		return []any{sparse(claims, func(c store.Claim) string { return unusualPlace(store.Claim{Name: c.Name}) }), wait, channel}
 	}}
 	return b.share(s.sql.delete, "busy")
 }
@@ -138,16 +138,3 @@ func (b *batch) send(ctx context.Context, sql, wait string, take func() []store.
 	}
 	return outcomes, err
 }
-
-func column[T, V any](list []T, value func(T) V) []V {
-	values := make([]V, len(list))
-	for i, element := range list {
-		values[i] = value(element)
-	}
-	return values
-}
-
-func nameOf(c store.Claim) string  { return c.Name }
-func ownerOf(c store.Claim) string { return c.Owner }
-func millisOf(c store.Claim) int64 { return c.TTL.Milliseconds() }
-func waitedOf(c store.Claim) int64 { return max(c.Waited, 0).Milliseconds() }

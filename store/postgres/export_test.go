@@ -19,6 +19,7 @@ func Age(s *Store) {
 // Calm makes the number of statements predictable: there are no sweeps, and one shared statement of a kind at a time.
 func Calm(s *Store) {
 	s.sweeper.Stop()
+	s.inserts.Slots, s.inserts.Patience = 1, 0
 	s.grants.Slots, s.grants.Patience = 1, 0
 	s.passes.Slots, s.passes.Patience = 1, 0
 	for _, b := range []*batch{s.releases, s.finishes} {

@@ -25,14 +25,18 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 	if c.Predecessor != "" {
 		return s.passOn(ctx, c)
 	}
-	if c.Waited < time.Millisecond { // a claim that has waited has probably met a place, so grantSQL would not decide it
-		switch a, err := s.grants.Do(ctx, c); {
+	if c.Waited < time.Millisecond { // a claim that has waited has probably met a place, so a shared statement would not decide it
+		queue := s.grants
+		if c.Waits {
+			queue = s.inserts
+		}
+		switch a, err := queue.Do(ctx, c); {
 		case err != nil:
 			return store.Lease{}, err
 		case a.state == "granted":
 			s.sweeper.Start(s.sweep)
 			return a.lease, nil
-		case a.state == "held" && !c.Waits:
+		case a.state == "held":
 			return store.Lease{}, a.refusal(c)
 		}
 	}
@@ -79,7 +83,7 @@ func (s *Store) sweep(ctx context.Context) (more bool) {
 	return err == nil && deleted == most
 }
 
-// attempt is the answer to acquireSQL, grantSQL or passSQL.
+// attempt is the answer of a statement to a claim that asks for a name.
 type attempt struct {
 	row
 	state string // "granted", "held", "done" or "reserved"; "" if the claim is undecided

@@ -42,7 +42,7 @@ func TestDecide(t *testing.T) {
 	}
 	outcomes := map[string]int{}
 	for i := range 900 {
-		name, owners := fmt.Sprint("job ", i), []string{"a/1", "b/2", "c/3"}
+		name, owners := fmt.Sprintf("job %0*d", i%2*190, i), []string{"a/1", "b/2", "c/3"} // a long name has another kind of place
 		for _, row := range []string{name, store.Place(name)} {
 			if rng.IntN(4) > 0 {
 				_, err := conn.Exec(t.Context(), "INSERT INTO "+table+" VALUES ($1, $2, $3, $4, $5)", row, owners[rng.IntN(2)],

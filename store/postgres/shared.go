@@ -24,8 +24,8 @@ const (
 	briefly = "50ms"
 )
 
-func (s *Store) newGrants() *share.Queue[store.Claim, attempt] {
-	return s.grantQueue(s.sql.grant, func([]store.Claim) []any { return []any{briefly} })
+func (s *Store) newGrants(sql string) *share.Queue[store.Claim, attempt] {
+	return s.grantQueue(sql, func([]store.Claim) []any { return []any{briefly} })
 }
 
 func (s *Store) newPasses() *share.Queue[store.Claim, attempt] {
@@ -56,7 +56,7 @@ func (s *Store) sendGrants(ctx context.Context, sql string, take func() []store.
 			index[c.Name] = i
 		}
 		return append([]any{
-			column(claims, nameOf), column(claims, ownerOf), column(claims, millisOf), column(claims, note), column(claims, store.Claim.Place),
+			column(claims, nameOf), column(claims, ownerOf), column(claims, millisOf), sparse(claims, note), sparse(claims, unusualPlace),
 		}, more(claims)...)
 	}
 	var a attempt

@@ -137,6 +137,25 @@ func TestWaitingCallsShareAStatement(t *testing.T) {
 	}
 }
 
+func TestClaimsThatWaitShareAStatement(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"cache_statement", "exec"} {
+		n, claims := newNarrow(t, mode), jobs(10)
+		for i := range claims {
+			claims[i].Waits = true
+		}
+		statements(t, n.together(n.Acquire, jobs(1)))
+		begin(t, n.home).exec("SELECT FROM " + n.table + " FOR UPDATE")
+		results := n.together(n.Acquire, claims)
+		require.ErrorIs(t, results[0].Err, store.ErrHeld)
+		assert.Equal(t, 1, statements(t, results[1:]), "the locked row does not disturb them")
+		for i, c := range claims[1:] {
+			l := results[1+i].Lease
+			assert.Equal(t, c, store.Claim{Name: l.Name, Owner: l.Owner, TTL: l.Left, Metadata: l.Metadata, Waits: true})
+		}
+	}
+}
+
 func TestSuccessorsShareAStatement(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"cache_statement", "exec"} {
@@ -209,8 +228,8 @@ func TestPlansSurviveGrowth(t *testing.T) {
 			}
 			exec(t, n.dsn, "ALTER TABLE "+n.table+" SET (autovacuum_enabled = off); ANALYZE "+n.table)
 			use := func(name string) {
-				claims := []store.Claim{claim(name+" shared", time.Hour), claim(name+" alone", time.Hour)}
-				claims[1].Waited = time.Second
+				claims := []store.Claim{claim(name+" shared", time.Hour), claim(name+" alone", time.Hour), claim(name+" waits", time.Hour)}
+				claims[1].Waited, claims[2].Waits = time.Second, true
 				for _, c := range claims {
 					_, err := n.Acquire(t.Context(), c)
 					require.NoError(t, err)
@@ -295,7 +314,7 @@ func TestEveryChangeOfALeaseWaitsForTheDisk(t *testing.T) {
 		CREATE TRIGGER durable AFTER INSERT OR UPDATE OR DELETE ON `+quote(h.cfg.Table)+` FOR EACH ROW EXECUTE FUNCTION durable()`)
 	s, claims := open(t, with(h.dsn, "synchronous_commit", "off"), h.cfg), jobs(3)
 	must := func(_ store.Lease, err error) { t.Helper(); require.NoError(t, err) }
-	claims[0].Waited = time.Second
+	claims[0].Waited, claims[1].Waits = time.Second, true
 	for _, c := range claims {
 		must(s.Acquire(t.Context(), c))
 	}

@@ -38,45 +38,6 @@ const (
 const planSQL = `SELECT set_config('plan_cache_mode', 'force_generic_plan', true), set_config('enable_seqscan', 'off', true),
 	set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`
 
-// grantSQL decides the usual cases of many claims, with different names. It grants a name that has no place, and no row
-// or an expired one. It also returns the live rows of other owners. All other claims are missing from its answer, and
-// need acquireSQL, which explains the INSERT.
-//
-// It skips locked rows. It can only wait for a row that another session has written since the statement began, or has
-// not committed yet, and then for $6 at most.
-const grantSQL = `WITH seen AS MATERIALIZED (
-	SELECT c.*, l.* FROM (
-		SELECT now, unnest($1::text[]), unnest($2::text[]), unnest($3::bigint[]), unnest($4::text[]), unnest($5::text[])
-		FROM (SELECT clock_timestamp() AS now, set_config('lock_timeout', $6, true), {durable}) AS clock
-	) AS c (now, wanted, claimant, ttl, note, place)
-	LEFT JOIN LATERAL (SELECT {columns of l} FROM {table} AS l WHERE l.name = c.wanted LIMIT 1) AS l ON true
-), granted AS (
-	INSERT INTO {table} AS l ({columns}) SELECT wanted, claimant, now, now, now + ttl * interval '1 ms', nullif(note, '') FROM seen AS s
-	WHERE (SELECT p.owner FROM {table} AS p WHERE p.name = s.place) IS NULL
-		AND (s.name IS NULL OR (SELECT true FROM {table} AS l WHERE l.name = s.wanted AND l.expires <= s.now FOR UPDATE SKIP LOCKED))
-	ORDER BY wanted COLLATE "C"
-	ON CONFLICT (name) DO UPDATE SET ({columns}) = ({columns of excluded}) WHERE l.expires <= excluded.renewed
-	RETURNING {columns of l}
-)
-SELECT 'granted', renewed, {columns}, nextval({tokens}) FROM granted
-UNION ALL SELECT 'held', now, {columns}, 0 FROM seen WHERE expires > now AND owner <> claimant`
-
-// passSQL gives the live rows of the predecessors in $6 to many claims, with different names (rule S21). $7 says how
-// long each has waited. A refused claim is missing from the answer.
-//
-// FOR UPDATE locks a row like a DELETE does. So a row that Fence protects is skipped, and a later Fence of the
-// predecessor fails even if its snapshot is older.
-const passSQL = `UPDATE {table} AS l SET (owner, acquired, renewed, expires, metadata) = (c.claimant, c.now, c.now, c.now + c.ttl * interval '1 ms', nullif(c.note, ''))
-FROM (
-	SELECT clock.now, c.* FROM (SELECT clock_timestamp() AS now, {durable}) AS clock,
-		unnest($1::text[], $2::text[], $3::bigint[], $4::text[], $5::text[], $6::text[], $7::bigint[]) AS c (wanted, claimant, ttl, note, place, predecessor, waited)
-	WHERE (SELECT true FROM {table} AS p WHERE p.name = c.place AND p.expires > clock.now AND p.expires <= clock.now + {place ttl}
-		AND (p.owner = c.predecessor OR p.owner <> c.claimant AND p.acquired <= clock.now - c.waited * interval '1 ms')) IS NULL
-	OFFSET 0
-) AS c, LATERAL (SELECT k.name FROM {table} AS k WHERE k.name = c.wanted AND k.owner = c.predecessor AND k.expires > c.now FOR UPDATE SKIP LOCKED) AS k
-WHERE l.name = ANY (ARRAY[k.name])
-RETURNING 'granted', c.now, {columns of l}, nextval({tokens})`
-
 // acquireSQL grants the name $1 to the owner $2, or returns why not.
 //
 // It first reads the name's row and its place ($5) without locks. The claim is refused if another owner has a live row,
@@ -161,7 +122,7 @@ const renewSQL = batchSQL + `renewed AS (
 SELECT n, 'done', now, {columns}, false FROM renewed, clock
 UNION ALL SELECT n, 'lost', now, {columns}, false FROM locked, clock WHERE expires <= now` + restSQL
 
-// releaseSQL deletes the claims' rows. $3 contains the names' places. The last column says whether the claim's owner
+// releaseSQL deletes the claims' rows. $3 contains their unusual places. The last column says whether the claim's owner
 // still has that place.
 //
 // If a process waits for a name, releaseSQL notifies the channel $5, unless that is empty. PostgreSQL commits only one
@@ -170,23 +131,9 @@ const releaseSQL = batchSQL + `deleted AS (
 	DELETE FROM {table} WHERE name = ANY (ARRAY(SELECT name FROM locked))
 )
 SELECT n, CASE WHEN expires > now THEN 'done' ELSE 'lost' END, now, {columns}, p.own IS TRUE FROM clock, locked AS k LEFT JOIN LATERAL (
-	SELECT p.owner = k.owner AS own, CASE WHEN $5 <> '' THEN pg_notify($5, k.name) END FROM {table} AS p WHERE p.name = k.more AND p.expires > clock.now
+	SELECT p.owner = k.owner AS own, CASE WHEN $5 <> '' THEN pg_notify($5, k.name) END FROM {table} AS p WHERE p.name = coalesce(nullif(k.more, ''), {places} || k.name)
+		AND p.expires > clock.now
 ) AS p ON true` + restSQL
-
-// deleteSQL is releaseSQL for the usual case, at two thirds of the cost. A claim whose row is locked, or is not its own,
-// is missing from the answer.
-//
-// If xmax is zero, no session has locked or changed the row, so it needs no second look. Should one do so before the
-// DELETE, that waits for $4 at most, and checks the row again.
-const deleteSQL = `DELETE FROM {table} AS l USING (
-	SELECT now, generate_subscripts($1::text[], 1)::bigint, unnest($1::text[]), unnest($2::text[]), unnest($3::text[])
-	FROM (SELECT clock_timestamp() AS now, set_config('lock_timeout', $4, true), {durable}) AS clock
-) AS c (now, n, wanted, claimant, place)
-WHERE l.name = ANY (ARRAY[c.wanted]) AND l.owner = ANY (ARRAY[c.claimant])
-	AND (l.xmax = 0 OR (SELECT true FROM {table} AS k WHERE k.name = c.wanted AND k.owner = l.owner FOR UPDATE SKIP LOCKED))
-RETURNING c.n, CASE WHEN l.expires > c.now THEN 'done' ELSE 'lost' END, c.now, {columns of l}, (SELECT own FROM (
-	SELECT p.owner = l.owner AS own, CASE WHEN $5 <> '' THEN pg_notify($5, l.name) END FROM {table} AS p WHERE p.name = c.place AND p.expires > c.now
-) AS p) IS TRUE`
 
 // finishSQL gives the claims' live rows to the owners in $5, and keeps them until $3 ms after they were acquired; or
 // after now, if the clock was set back. A row for which that time is over is not in the answer.
@@ -226,7 +173,7 @@ WHERE name = $1 AND owner = $2 AND expires > clock.now RETURNING clock.now, {col
 
 // statements contains the statements for one table.
 type statements struct {
-	grant, pass, acquire, delete, get, list, breakLease, reopen, inside, fence, sweep, look, survey string
+	insert, grant, pass, acquire, delete, get, list, breakLease, reopen, inside, fence, sweep, look, survey string
 
 	renew, release, finish versions
 }
@@ -245,6 +192,7 @@ func newStatements(t table) *statements {
 	}
 	renewed := strings.NewReplacer("{row}", "k", "{now}", "clock.now", "{ttl}", "(k.more * interval '1 ms')").Replace(lasting)
 	return &statements{
+		insert:  text(insertSQL),
 		grant:   text(grantSQL),
 		pass:    text(passSQL),
 		delete:  text(deleteSQL),
@@ -257,6 +205,8 @@ func newStatements(t table) *statements {
 	}
 }
 
+var placePrefix = store.Place("")
+
 // fragments replaces the placeholders that have the same meaning in every statement.
 var fragments = strings.NewReplacer(
 	"{durable}", durable,
@@ -265,6 +215,6 @@ var fragments = strings.NewReplacer(
 	"{ttl}", "$3::bigint * interval '1 ms'",
 	"{pause}", "interval '100 ms'",
 	"{done}", literal(store.Finished+"/"),
-	"{places}", literal(strings.TrimSuffix(store.Place("."), ".")),
+	"{places}", literal(placePrefix),
 	"{place ttl}", interval(store.PlaceTTL), "{place renew}", interval(store.PlaceRenew),
 )

@@ -24,7 +24,7 @@ type Store struct {
 	replicas nodes.Group[*replica]
 	warnings dsn.Warnings // about the connection strings
 
-	grants, passes               *share.Queue[store.Claim, attempt]
+	inserts, grants, passes      *share.Queue[store.Claim, attempt]
 	renewals, releases, finishes *batch
 
 	sweeper  sweep.Sweeper
@@ -99,7 +99,7 @@ func newStore(p *pool, cfg Config) (*Store, error) {
 	for _, r := range s.replicas.Nodes {
 		s.warnings.Add(r.warnings...)
 	}
-	s.grants, s.passes = s.newGrants(), s.newPasses()
+	s.inserts, s.grants, s.passes = s.newGrants(s.sql.insert), s.newGrants(s.sql.grant), s.newPasses()
 	s.renewals, s.releases, s.finishes = s.newRenewals(), s.newReleases(), s.newFinishes()
 	return s, nil
 }
