@@ -12,7 +12,7 @@ import (
 	"github.com/aaravsoft/leasehold/mutex"
 )
 
-// BenchmarkRatios compares leasehold on PostgreSQL with its goals, in about a minute. A missed goal is printed, and is no
+// BenchmarkRatios compares leasehold on PostgreSQL with its goals, in a minute and a half. A missed goal is printed, and is no
 // failure: it may be the machine's.
 func BenchmarkRatios(b *testing.B) {
 	s := startBoth(b)
