@@ -106,6 +106,27 @@ func TestBreaker(t *testing.T) {
 		require.Equal(t, []breaker.Phase{breaker.Open, breaker.HalfOpen, breaker.Open, breaker.HalfOpen, breaker.Closed}, r.seen, "once per change")
 	})
 
+	bubble(t, "bursts of calls that never return open it at their limit", func(t *testing.T) {
+		r := newRig(t, breaker.Config{})
+		r.faults.Add(faultstore.Fault{Ops: faultstore.All, HangBefore: true})
+		var calls sync.WaitGroup
+		for range 2 {
+			for range 100 {
+				calls.Go(func() {
+					ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, store.ErrLimit)
+					defer cancel()
+					_, _ = r.b.Acquire(ctx, claim("a/b"))
+				})
+			}
+			time.Sleep(time.Second)
+		}
+		synctest.Wait()
+		phase := r.b.State().Phase
+		r.faults.Free()
+		calls.Wait()
+		require.Equal(t, breaker.Open, phase)
+	})
+
 	bubble(t, "BRK-01 a refusal is a success", func(t *testing.T) {
 		r := newRig(t, breaker.Config{})
 		_, err := r.mem.Acquire(t.Context(), claim("other/1"))
