@@ -15,10 +15,10 @@ import (
 )
 
 // lineUp lets a caller wait for the name "job". Its guard is nil if it gets no lock.
-func lineUp(ctx context.Context, c *Client) <-chan *Guard {
+func lineUp(ctx context.Context, c *Client, opts ...Option) <-chan *Guard {
 	next := make(chan *Guard, 1)
 	go func() {
-		g, _ := c.Lock(ctx, "job")
+		g, _ := c.Lock(ctx, "job", opts...)
 		next <- g
 	}()
 	synctest.Wait()
@@ -77,14 +77,46 @@ func TestPassingOn(t *testing.T) {
 		r.faults = faultstore.Wrap(passingPair{r.pair})
 		c := r.client(Config{})
 		first, next := mustLock(t, c, "job"), lineUp(t.Context(), c)
-		r.sleepUntil(time.Second)
+		r.sleepUntil(50 * time.Millisecond)
 		r.set(func() { r.lag = time.Second })
 		require.NoError(t, first.Unlock())
-		assert.Equal(t, time.Second, r.at())
+		assert.Equal(t, 50*time.Millisecond, r.at())
 		second := <-next
-		assert.GreaterOrEqual(t, r.at(), 2*time.Second)
+		assert.GreaterOrEqual(t, r.at(), time.Second)
 		assert.Zero(t, r.faults.Calls(faultstore.Release))
 		require.NoError(t, second.Unlock())
+	})
+	bubble(t, "a caller with a minimum hold asks for itself", func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(three())
+		first, next := mustLock(t, c, "job"), lineUp(t.Context(), c, WithMinHold(time.Hour), WithWait(time.Minute))
+		require.NoError(t, first.Unlock())
+		assert.Equal(t, 1, r.faults.Calls(faultstore.Release))
+		require.NoError(t, (<-next).Unlock())
+	})
+	bubble(t, "a busy name is free now and then, for clients without a place", func(t *testing.T) {
+		for hold, releases := range map[time.Duration]int{0: 3, 50 * time.Millisecond: 13, time.Second: 39} {
+			r := newRig(t)
+			c := r.client(three())
+			g := mustLock(t, c, "job")
+			for range 39 {
+				next := lineUp(t.Context(), c)
+				time.Sleep(hold)
+				require.NoError(t, g.Unlock())
+				g = <-next
+			}
+			assert.Equal(t, releases, r.faults.Calls(faultstore.Release), "holds of %v", hold)
+			require.NoError(t, g.Unlock())
+		}
+	})
+	bubble(t, "a slow answer is no failure for the breaker", func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(Config{})
+		first, next := mustLock(t, c, "job"), lineUp(t.Context(), c)
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Delay: 2 * time.Second})
+		require.NoError(t, first.Unlock())
+		assert.Zero(t, c.breaker.State().Failures)
+		require.NoError(t, (<-next).Unlock())
 	})
 	bubble(t, "Unlock reports that the row was gone", func(t *testing.T) {
 		r := newRig(t)
@@ -117,7 +149,7 @@ func TestPassingOnSurvivesFaults(t *testing.T) {
 			require.NoError(t, first.Unlock())
 			assert.Equal(t, 1, r.faults.Hits())
 			second := <-next
-			assert.LessOrEqual(t, r.at(), threeTrust/5)
+			assert.LessOrEqual(t, r.at(), threeTrust/4)
 			r.faults.Free()
 			time.Sleep(time.Minute)
 			require.NoError(t, second.Unlock())

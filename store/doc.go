@@ -72,7 +72,7 @@
 //
 // # Further abilities
 //
-// A store may have some of these too. [As] finds them, except for the last one.
+// A store may have some of these too. [As] finds them, except [Passer].
 //
 // S17. [Finisher]: Finish keeps the row and may shorten it, as the only exception to S3 and S6. The row that it leaves
 // refuses every claim until it expires, including claims of its former owner. No claim takes a place while it is there.
@@ -89,7 +89,7 @@
 // reads and writes is [Claim.Place]. Other stores may ignore [Claim.Line].
 //
 // S21. [Passer]: a claim with a Predecessor is granted only if that owner has the name's live row, has left no place
-// behind, and rule S14 would grant the claim the free name. The grant replaces the row, with a new token. The store may
+// behind, and no other owner has waited longer (rule S14). The grant replaces the row, with a new token. The store may
 // also refuse such a claim if another session has locked the row. A refusal changes nothing, and its Lease has only the
 // name: the caller goes on with a Release and an ordinary Acquire.
 package store

@@ -15,7 +15,9 @@ func (t *Tenure) PassTo(successor *Tenure, waited, limit time.Duration) bool {
 	t.end()
 	claim := successor.claim
 	claim.Predecessor, claim.Waited = t.claim.Owner, waited
-	a := successor.send(context.Background(), limit, claim)
+	ctx, leave := context.WithTimeout(context.Background(), limit) // not as the call's limit: the breaker would count a failure
+	defer leave()
+	a := successor.send(ctx, claim)
 	successor.keep(a)
 	mayBeApplied := successor.Doubtful()
 

@@ -92,7 +92,7 @@ func (t *Tenure) retry(ctx context.Context, within time.Duration, send send) (st
 		if failed, ok := errors.AsType[*store.UnavailableError](err); ok {
 			wait, why = max(wait, failed.RetryAfter), failed.Err
 		}
-		ctx = needed // the first attempt has none before it that could succeed
+		ctx = needed //nolint:fatcontext // from now on, the late success of an earlier attempt ends the wait
 		again := wait < within-time.Since(began) && backoff.Sleep(ctx, wait)
 		if row := released.Load(); row != nil {
 			t.mu.Lock()

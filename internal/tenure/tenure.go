@@ -105,16 +105,16 @@ func (t *Tenure) Acquire(ctx context.Context, waits bool, waited time.Duration) 
 	}
 	claim := t.claim
 	claim.Waits, claim.Waited = waits, waited
-	return t.send(ctx, t.limit, claim)
+	return t.send(ctx, claim)
 }
 
 // send sends one Acquire.
-func (t *Tenure) send(ctx context.Context, limit time.Duration, claim store.Claim) Answer {
+func (t *Tenure) send(ctx context.Context, claim store.Claim) Answer {
 	r := &request{waits: claim.Waits, late: make(chan *Answer, 1), sent: t.clk.Now()}
 	t.mu.Lock()
 	t.state, t.last = t.state.on(evAsk), r
 	t.mu.Unlock()
-	lease, err := t.calls.Acquire(ctx, limit, claim, func(lease store.Lease, err error) { t.late(r, lease, err) })
+	lease, err := t.calls.Acquire(ctx, t.limit, claim, func(lease store.Lease, err error) { t.late(r, lease, err) })
 	if !errors.Is(err, call.ErrAbandoned) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -128,7 +128,7 @@ func (t *Tenure) send(ctx context.Context, limit time.Duration, claim store.Clai
 type request struct {
 	waits bool
 	sent  clock.Instant
-	late  chan *Answer // buffered: gets the answer if the call was abandoned
+	late  chan *Answer // buffered: gets the answer if the call was abandoned, or the grant of PassTo
 }
 
 // pending returns the last request if its answer can still be used, whether it has arrived or not.

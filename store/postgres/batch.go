@@ -18,8 +18,8 @@ func (s *Store) Renew(ctx context.Context, claims []store.Claim) ([]store.Result
 }
 
 // Release implements [store.Store]. Concurrent calls for one claim each share a statement. It takes a second round trip
-// only if another session has locked some of the rows, if such a claim has no row, or if a grant has left its place
-// behind.
+// only if another session has locked some of the rows, if a single claim does not own its row, or if a grant has left
+// its place behind.
 func (s *Store) Release(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
 	return s.releases.do(ctx, claims, store.Claim.ValidateKey)
 }

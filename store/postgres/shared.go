@@ -44,7 +44,7 @@ func (s *Store) grantQueue(sql string, more func([]store.Claim) []any) *share.Qu
 	}
 }
 
-// sendGrants sends such a statement for the claims that wait.
+// sendGrants sends such a statement for the queued claims.
 func (s *Store) sendGrants(ctx context.Context, sql string, take func() []store.Claim, more func([]store.Claim) []any) ([]attempt, error) {
 	var claims []store.Claim
 	var answers []attempt
@@ -77,8 +77,8 @@ func (s *Store) sendGrants(ctx context.Context, sql string, take func() []store.
 }
 
 // share gives a batch the queue in which calls for one claim share the statement sql. A claim that is missing from its
-// answer gets the state missing.
-func (b *batch) share(sql, missing string) *batch {
+// answer gets the state in fallback.
+func (b *batch) share(sql, fallback string) *batch {
 	b.queue = &share.Queue[store.Claim, outcome]{
 		Op: b.op, Key: nameOf, Slots: slots, Patience: overdue, Shared: &sharecount.Postgres.Releases,
 		Send: func(ctx context.Context, take func() []store.Claim) ([]outcome, error) {
@@ -88,7 +88,7 @@ func (b *batch) share(sql, missing string) *batch {
 				return column(claims, func(store.Claim) outcome { return outcome{state: "busy"} }), nil
 			}
 			for i := range outcomes {
-				outcomes[i].state = cmp.Or(outcomes[i].state, missing)
+				outcomes[i].state = cmp.Or(outcomes[i].state, fallback)
 			}
 			return outcomes, err
 		},

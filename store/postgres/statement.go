@@ -10,8 +10,8 @@ import (
 //
 //   - The state of a row counts when the row is locked. The statement's snapshot may be older.
 //   - The clock is read once. Two readings differ by microseconds.
-//   - Rows are locked in one order: first names, then places, each sorted. So two statements cannot deadlock. Only passSQL and
-//     deleteSQL need no order: they skip locked rows.
+//   - Rows are locked in one order: first names, then places, each sorted. So two statements cannot deadlock. passSQL waits
+//     for no row. deleteSQL may wait out of order, but its short lock timeout ends a deadlock.
 //   - set_config(…, true) changes a setting until the end of the transaction. So the settings of a session do not matter, and a
 //     pooler may give each transaction another session.
 //   - The table may have further columns with any names. So a statement names the table's columns, and where the table is
@@ -122,8 +122,8 @@ const renewSQL = batchSQL + `renewed AS (
 SELECT n, 'done', now, {columns}, false FROM renewed, clock
 UNION ALL SELECT n, 'lost', now, {columns}, false FROM locked, clock WHERE expires <= now` + restSQL
 
-// releaseSQL deletes the claims' rows. $3 contains their unusual places. The last column says whether the claim's owner
-// still has that place.
+// releaseSQL deletes the claims' rows. $3 has the places whose names the server cannot derive. The last column says
+// whether the claim's owner still has the name's place.
 //
 // If a process waits for a name, releaseSQL notifies the channel $5, unless that is empty. PostgreSQL commits only one
 // transaction with notifications at a time, so a release sends none if no process waits.

@@ -119,6 +119,7 @@ type Queue struct {
 	released time.Time       // when it last gave it back
 	hold     time.Duration   // the time between the two
 	window   reacquireWindow // used if the store keeps places
+	passed   time.Duration   // the holds in a row that have ended with a Successor
 	pass     time.Time       // used without places: since when this process has passed the name from caller to caller; zero: it has not
 }
 
