@@ -68,7 +68,7 @@ func TestSetsUnderKills(t *testing.T) {
 	})
 	t.Run("PostgreSQL", func(t *testing.T) {
 		t.Parallel()
-		dsn := pgtest.Start(t).DSN()
+		dsn := pgtest.Shared(t)
 		st, err := postgres.Open(dsn, postgres.Config{})
 		require.NoError(t, err)
 		defer st.Close()

@@ -22,13 +22,18 @@ jobs:
       matrix:
         os: [macos-latest, windows-latest]
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 20
+    timeout-minutes: 45
+    env: # Windows' image has PostgreSQL. The tests start their own servers, and must not get the login of its service.
+      PGUSER: ""
+      PGPASSWORD: ""
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
-      - run: go test ./...
+      - if: runner.os == 'macOS'
+        run: brew install postgresql@17
+      - run: go test -timeout 30m ./...
   sqlserver:
     strategy:
       fail-fast: false

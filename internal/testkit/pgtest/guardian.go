@@ -19,7 +19,10 @@ var home = sync.OnceValues(func() (string, error) {
 	if err := giveToServer(dir); err != nil {
 		return "", err
 	}
-	shell := guardian(dir)
+	shell, err := guardian(dir)
+	if err != nil {
+		return "", err
+	}
 	if lifeline, err = shell.StdinPipe(); err != nil { // nothing is written to it
 		return "", err
 	}

@@ -31,10 +31,10 @@ remove() {
 `
 
 // guardian returns a command that waits for the end of its input, and then removes dir with all its servers.
-func guardian(dir string) *exec.Cmd {
+func guardian(dir string) (*exec.Cmd, error) {
 	cmd := exec.Command("sh", "-c", removeScript+`read -r _; remove "$0"/*.data; rm -rf "$0"`, dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	return cmd
+	return cmd, nil
 }
 
 // remove removes a server and its files.

@@ -1,21 +1,33 @@
 package pgtest
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 )
 
-// guardian returns a command that waits for the end of its input, and then removes dir. Windows itself kills the servers,
-// but their files stay open for a moment. cmd has no sleep; two pings take a second.
-func guardian(dir string) *exec.Cmd {
-	const line = `cmd /d /c set /p line= & for /l %%i in (1,1,60) do if exist %[1]s (ping -n 2 127.0.0.1 & rmdir /s /q %[1]s)`
-	cmd := exec.Command("cmd")
-	cmd.Dir = filepath.Dir(dir) // so the line needs no quotes
-	cmd.SysProcAttr = &syscall.SysProcAttr{CmdLine: fmt.Sprintf(line, filepath.Base(dir)), CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
-	return cmd
+// removeScript is a batch file that waits for the end of its input, and then removes the folder of its own name, and itself.
+// Windows kills the servers, but their files stay open for a moment. cmd has no sleep; two pings take a second.
+const removeScript = `set /p line=
+set tries=0
+:again
+ping -n 2 127.0.0.1
+rmdir /s /q "%~dpn0"
+set /a tries+=1
+if %tries%==60 goto end
+if exist "%~dpn0" goto again
+:end
+del "%~f0"
+`
+
+// guardian returns a command that waits for the end of its input, and then removes dir.
+func guardian(dir string) (*exec.Cmd, error) {
+	cmd := exec.Command("cmd", "/d", "/c", `.\`+filepath.Base(dir)+".cmd")
+	cmd.Dir = filepath.Dir(dir) // so the name needs no quotes
+	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
+	return cmd, os.WriteFile(dir+".cmd", []byte(strings.ReplaceAll(removeScript, "\n", "\r\n")), 0o600)
 }
 
 // remove removes the files of a stopped server. The guardian removes those that are still open, in a virus scanner for

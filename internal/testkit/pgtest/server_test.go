@@ -71,7 +71,7 @@ func TestKilled(t *testing.T) {
 		require.NoError(t, s.Freeze())
 		require.NoError(t, os.WriteFile(file+".new", []byte(s.data+"\n"+s.Address()), 0o600))
 		require.NoError(t, os.Rename(file+".new", file))
-		select {}
+		time.Sleep(time.Hour) // an empty select would end the process as a deadlock
 	}
 	need(t)
 	file := filepath.Join(t.TempDir(), "data")
