@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -65,11 +66,6 @@ func onBoot(start time.Duration) func() time.Duration {
 
 // child uses locks until the run is over.
 func child(name, dir string) error {
-	start, err := os.ReadFile(filepath.Join(dir, "start"))
-	if err != nil {
-		return err
-	}
-	now := onBoot(time.Duration(binary.BigEndian.Uint64(start)))
 	st, err := sqlite.Open(filepath.Join(dir, "locks.db"))
 	if err != nil {
 		return err
@@ -80,6 +76,12 @@ func child(name, dir string) error {
 		return err
 	}
 	defer sink.Close()
+	_, _ = io.Copy(io.Discard, os.Stdin) // it ends when the run begins
+	start, err := os.ReadFile(filepath.Join(dir, "start"))
+	if err != nil {
+		return err
+	}
+	now := onBoot(time.Duration(binary.BigEndian.Uint64(start)))
 	p := processes(name)
 	r := &run{profile: p, rec: history.NewRecorder(now, sink), resource: fileResource{dir}}
 	c, err := history.NewClient(r.rec, name, st, p.open)
@@ -134,6 +136,7 @@ type herd struct {
 	dir   string
 	rec   *history.Recorder
 	procs map[string]*exec.Cmd
+	gate  *os.File // their input
 	born  int
 }
 
@@ -144,7 +147,7 @@ func (h *herd) spawn() {
 	require.NoError(h.t, err)
 	cmd := exec.Command(self, h.dir)
 	cmd.Env = append(os.Environ(), roleVar+"="+name)
-	cmd.Stdout, cmd.Stderr = new(bytes.Buffer), os.Stderr
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = h.gate, new(bytes.Buffer), os.Stderr
 	require.NoError(h.t, cmd.Start())
 	h.procs[name] = cmd
 	h.t.Cleanup(func() {
@@ -202,17 +205,26 @@ func TestProcesses(t *testing.T) {
 	t.Parallel() // with the runs on SQL servers, because both mostly wait
 	t.Run("SAF-05 processes are stopped and killed while they hold locks", func(t *testing.T) {
 		dir := t.TempDir()
+		st, err := sqlite.Open(filepath.Join(dir, "locks.db"))
+		require.NoError(t, err)
+		defer st.Close()
+		gate, begin, err := os.Pipe()
+		require.NoError(t, err)
+		defer gate.Close()
+		h := &herd{t: t, dir: dir, gate: gate, procs: map[string]*exec.Cmd{}}
+		for range 3 {
+			h.spawn()
+		}
+		require.Eventually(t, func() bool { // a slow start must not use up the time for faults
+			records, _ := filepath.Glob(filepath.Join(dir, "*.jsonl"))
+			return len(records) == len(h.procs)
+		}, time.Minute, 10*time.Millisecond)
 		start := sinceBoot()
 		wall := time.Now()
 		now := onBoot(start)
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "start"), binary.BigEndian.AppendUint64(nil, uint64(start)), 0o600))
-		st, err := sqlite.Open(filepath.Join(dir, "locks.db"))
-		require.NoError(t, err)
-		defer st.Close()
-		h := &herd{t: t, dir: dir, rec: history.NewRecorder(now, nil), procs: map[string]*exec.Cmd{}}
-		for range 3 {
-			h.spawn()
-		}
+		h.rec = history.NewRecorder(now, nil)
+		require.NoError(t, begin.Close())
 		p := processes(prober)
 		for n, next := 0, 800*time.Millisecond; next < p.duration-2*time.Second; next = now() + 500*time.Millisecond {
 			time.Sleep(next - now())
