@@ -19,7 +19,7 @@ func folderOn(t *testing.T, variable string) string {
 	if os.Getenv(variable) == "" {
 		t.Skip(variable + " is not set")
 	}
-	folder, err := os.MkdirTemp(os.Getenv(variable), "")
+	folder, err := os.MkdirTemp(os.Getenv(variable), "") //nolint:usetesting // on another disk
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(folder)) })
 	return folder
