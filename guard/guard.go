@@ -174,12 +174,12 @@ func (g *Guard) Fail(err error) {
 // calls wait for the first one and return the same result. Unlock of a nil guard returns nil, so you can defer it
 // before you check the error of Lock.
 //
-// The error is nil if the row was valid and is deleted, and a [*LostError] if the row was not valid. It has the class
-// [store.ErrUnavailable] if the store did not confirm the release, with [store.ErrUnclear] if the row may be deleted
-// anyway, and the class [store.ErrMisconfigured] if the store refused. After ErrUnavailable or ErrMisconfigured a
-// mutex.Client repeats the release in the background, and a row that is not deleted expires by itself. Unlock of a lost
-// guard returns the loss at once, and deletes the row in the background. Functions that run when the context ends may
-// call Unlock.
+// The error is nil if the row was valid, and is deleted or passed on to a waiting caller of this process. It is a
+// [*LostError] if the row was not valid. It has the class [store.ErrUnavailable] if the store did not confirm the
+// release, with [store.ErrUnclear] if the row may be deleted anyway, and the class [store.ErrMisconfigured] if the
+// store refused. After ErrUnavailable or ErrMisconfigured a mutex.Client repeats the release in the background, and a
+// row that is not deleted expires by itself. Unlock of a lost guard returns the loss at once, and deletes the row in
+// the background. Functions that run when the context ends may call Unlock.
 //
 // A deferred Unlock may ignore the error, since the row expires. So the linter errcheck needs these lines in its
 // exclude-functions; the second one is for earlier versions of this module:

@@ -155,10 +155,10 @@ func (h *heldLock) release(ctx context.Context) error {
 	}
 	var row store.Lease
 	var err error
-	if began := time.Now(); s.Loss != nil || minHold > 0 {
+	if s.Loss != nil || minHold > 0 || !h.client.passes {
 		row, err = t.Release(within, minHold)
-	} else if !h.passOn(within / 5) {
-		row, err = t.Release(max(within-time.Since(began), within/2), 0)
+	} else {
+		row, err = h.passOrRelease(within)
 	}
 	if t.Doubtful() || t.Unreleased() {
 		h.client.cleaner.Adopt(t, err)
@@ -169,17 +169,25 @@ func (h *heldLock) release(ctx context.Context) error {
 	return err
 }
 
-// passOn gives the row to the next caller of this process, if there is one, and reports whether it did so within limit.
-// That takes one commit instead of two. The queue takes up the grant when this lock counts as released.
-func (h *heldLock) passOn(limit time.Duration) bool {
-	c := h.client
-	if !c.passes {
-		return false
-	}
+// passOrRelease gives the row to the next caller of this process, or else deletes it. Passing it on takes one commit
+// instead of two. The queue takes up the grant when this lock counts as released.
+func (h *heldLock) passOrRelease(within time.Duration) (row store.Lease, err error) {
+	c, end := h.client, time.Now().Add(within)
 	c.mu.Lock()
-	successor, waited := c.queues[h.name()].successor(h)
+	q := c.queues[h.name()]
+	successor, waited := q.successor(h)
 	c.mu.Unlock()
-	return successor != nil && h.tenure.PassTo(successor, waited, limit)
+	if successor == nil {
+		return h.tenure.Release(within, 0)
+	}
+	if !h.tenure.PassTo(successor, waited, within/5) {
+		row, err = h.tenure.Release(max(time.Until(end), within/2), 0)
+	}
+	// The queue would clean up in the background, but the program may exit as soon as Unlock returns.
+	if left := time.Until(end); err == nil && left > 0 && q.dropSuccessor() {
+		c.cleaner.GiveUp(successor, left)
+	}
+	return row, err
 }
 
 func (h *heldLock) name() string { return h.tenure.Claim().Name }

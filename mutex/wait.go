@@ -167,6 +167,18 @@ func (q *nameQueue) successor(h *heldLock) (_ *tenure.Tenure, waited time.Durati
 	return q.tenure, waited
 }
 
+// dropSuccessor takes that owner id out of the queue if all callers have left, and reports whether it did.
+func (q *nameQueue) dropSuccessor() bool {
+	q.client.mu.Lock()
+	defer q.client.mu.Unlock()
+	if len(q.waiters) > 0 {
+		return false
+	}
+	q.tenure = nil
+	q.rules.DropSuccessor()
+	return true
+}
+
 // released reports that this client has released the name. Called with Client.mu held.
 func (q *nameQueue) released(h *heldLock) {
 	if q.holder != h {

@@ -42,6 +42,9 @@ func (q *Queue) Successor(now time.Time) (claim Claim, waited time.Duration, ok 
 	return next.Claim, waited, true
 }
 
+// DropSuccessor reports, before Released, that the owner id of Successor was given up.
+func (q *Queue) DropSuccessor() { q.owner = owner{} }
+
 // Released reports that this process has released the name. It is now last in line, unless its window is still open.
 func (q *Queue) Released(now time.Time) {
 	q.endHold(now)
