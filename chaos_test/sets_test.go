@@ -38,7 +38,10 @@ var setRounds = flag.Int("sets.rounds", 1, "how many holders of each kind TestSe
 // holdersAllowed has the kinds of locks in these tests, and how many guards of each may be live at once.
 var holdersAllowed = map[string]int{"counted": 3, "any": 18, "all": 2}
 
-var setTable = mssql.Config{Schema: "leasehold", Table: "ChaosSets"}
+var (
+	setTable         = mssql.Config{Schema: "leasehold", Table: "ChaosSets"}
+	setPostgresTable = postgres.Config{Table: "chaos_sets"}
+)
 
 // sighting says that a guard was live from From to To, on the clock of the machine.
 type sighting struct {
@@ -69,7 +72,7 @@ func TestSetsUnderKills(t *testing.T) {
 	t.Run("PostgreSQL", func(t *testing.T) {
 		t.Parallel()
 		dsn := pgtest.Shared(t)
-		st, err := postgres.Open(dsn, postgres.Config{})
+		st, err := postgres.Open(dsn, setPostgresTable)
 		require.NoError(t, err)
 		defer st.Close()
 		require.NoError(t, st.EnsureSchema(t.Context()))
@@ -160,7 +163,7 @@ func TestSetProcess(t *testing.T) {
 	case strings.HasSuffix(address, ".db"):
 		st, err = sqlite.Open(address)
 	default:
-		st, err = postgres.Open(address, postgres.Config{})
+		st, err = postgres.Open(address, setPostgresTable)
 	}
 	require.NoError(t, err)
 	locks, err := mutex.New(st, mutex.Config{TTL: ttl})
