@@ -207,7 +207,7 @@ func TestGrowthOfWaiting(t *testing.T) {
 	if *growth {
 		sizes = [][2]int{{1, 1}, {10, 1}, {100, 1}, {1000, 1}, {1, 10}, {1, 100}, {1, 1000}}
 	}
-	say("| processes that wait | for how many locks | statements a second | on PostgreSQL | the last lock is taken after its expiry |\n|---|---|---|---|---|\n")
+	say("| processes that wait | for how many locks | statements a second | with release notifications (PostgreSQL) | the last lock is taken after its expiry |\n|---|---|---|---|---|\n")
 	for _, size := range sizes {
 		calls, late := crash(t, size[0], size[1], false)
 		fewer, _ := crash(t, size[0], size[1], true)

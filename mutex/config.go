@@ -25,7 +25,7 @@ import (
 //     sent. If the store answers that the lock is lost, the holder learns it at the next renewal: after at most 1.1 ×
 //     Renew (11 s) and a round trip.
 //   - A waiter takes over a crashed holder's lock when it expires: at most TTL (30 s) after the holder's last renewal,
-//     plus 50 ms and one round trip. After an Unlock it takes at most 1 s.
+//     plus 50 ms and up to two round trips. After an Unlock it takes at most 1 s.
 type Config struct {
 	// TTL is how long the row exists without a renewal: 200 ms to 24 h, rounded up to a millisecond. Default 30 s.
 	TTL time.Duration

@@ -46,8 +46,8 @@ var policies = []policy{
 	{"renewal", "invalid", fmt.Errorf("%w: odd", store.ErrInvalid), true, false, "LostError when trust ends", ErrLost},
 	{"renewal", "misconfigured", &store.MisconfiguredError{Remedy: "grant it"}, true, false, "LostError when trust ends", ErrLost},
 	{"Unlock", "lost", nil, false, false, "LostError at once", ErrLost},
-	{"Unlock", "unavailable", &store.UnavailableError{Err: errDown}, true, true, "ErrUnavailable at its bound; the row expires", ErrUnavailable},
-	{"Unlock", "unclear", &store.UnavailableError{Unclear: true, Err: errDown}, true, true, "ErrUnavailable at its bound; the row is gone, or expires", ErrUnclear},
+	{"Unlock", "unavailable", &store.UnavailableError{Err: errDown}, true, true, "ErrUnavailable at its time limit; the row expires", ErrUnavailable},
+	{"Unlock", "unclear", &store.UnavailableError{Unclear: true, Err: errDown}, true, true, "ErrUnavailable at its time limit; the row is gone, or expires", ErrUnclear},
 	{"Unlock", "invalid", fmt.Errorf("%w: odd", store.ErrInvalid), false, false, "ErrInvalid at once; the row expires", ErrInvalid},
 	{"Unlock", "misconfigured", &store.MisconfiguredError{Remedy: "grant DELETE"}, false, false, "ErrMisconfigured at once; the row expires", ErrMisconfigured},
 }

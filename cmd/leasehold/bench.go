@@ -36,7 +36,7 @@ follows.
 
 It uses separate names, and removes them at the end, even after ^C. The store
 is busy during this time, so do not run it beside work that must not be slowed
-down. But run it under its usual load, because the slowest answers count.`,
+down. Otherwise keep the store's usual load: the slowest answers count.`,
 		Example: `  leasehold bench --outage 30s                 # survive failovers of 30 s
   leasehold bench --takeover 15s --outage 5s   # take over 15 s after a crash
   leasehold bench --json | jq .recommended.ttl_seconds`,
@@ -53,8 +53,8 @@ down. But run it under its usual load, because the slowest answers count.`,
 	flags.Var(&f.takeover, "takeover", "a crashed holder blocks the others for at most `TIME` (default: as long as --outage needs)")
 	flags.Var(&f.stop, "stop", "the work needs `TIME` to stop when the lock is lost")
 	flags.Var(&f.skew, "skew", "the clocks of the database's nodes differ by up to `TIME`")
-	flags.IntVar(&f.goals.Held, "held", 500, "one process holds `N` locks at once")
-	flags.IntVar(&f.goals.Rate, "rate", 10, "one process acquires `N` locks per second")
+	flags.IntVar(&f.goals.Held, "held", 500, "one process holds `COUNT` locks at once")
+	flags.IntVar(&f.goals.Rate, "rate", 10, "one process acquires `COUNT` locks per second")
 	flags.Var(&f.duration, "duration", "measure for `TIME`")
 	flags.BoolVar(&f.json, "json", false, "print one JSON object")
 	flags.StringVar(&f.svg, "svg", "", "draw the times into `FILE`")

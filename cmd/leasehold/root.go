@@ -56,12 +56,12 @@ The store is a table in PostgreSQL, SQL Server or Azure SQL, or an SQLite file.
     sqlserver://USER@HOST?database=NAME    the same
     sqlite:PATH                            "run" creates the file
 
-Without a name it is an SQLite file of this user on this machine.
+The default is an SQLite file of this user on this machine.
 
 Keep the password out of the URL: put it into a file and name the file with
 --password-file or $LEASEHOLD_PASSWORD_FILE, or put it into $LEASEHOLD_PASSWORD.
 Each login reads the file (at most 64 KiB), so it may change while a job runs.
-Azure AD works as in the driver: sqlserver://HOST?database=NAME&fedauth=…`
+Entra ID works as in the driver: sqlserver://HOST?database=NAME&fedauth=…`
 
 const rootExample = `  leasehold run nightly -- /usr/local/bin/nightly-report
   leasehold list --watch

@@ -67,15 +67,15 @@ func (a *app) newRun() *cobra.Command {
 	f.SetNormalizeFunc(likeFlock)
 	f.BoolVarP(&try, "try", "n", false, "do not wait for the lock")
 	f.VarP(&wait, "wait", "w", "wait for the lock for at most `TIME` (default: no limit)")
-	f.IntVarP(&o.heldCode, "held-code", "E", codeHeld, "exit with `CODE` if the lock is held; 0 also omits the message")
+	f.IntVarP(&o.heldCode, "held-code", "E", codeHeld, "exit with `CODE` if the lock is held; with 0, --try prints nothing")
 	f.IntVar(&o.Slots, "slots", 0, "let up to `N` commands run at once")
-	f.Var(&minHold, "min-hold", "keep the lock for at least `TIME`: a scheduled job runs once; implies --try without --wait")
+	f.Var(&minHold, "min-hold", "keep the name closed for `TIME`: a scheduled job runs once; implies --try without --wait")
 	f.BoolVar(&o.Reopen, "reopen-on-failure", false, "end --min-hold if the command fails, so that it can be tried again")
 	f.Var(&ttl, "ttl", "after a crash the lock is free within `TIME`, 200ms to 24h")
 	f.Var(&grace, "grace", "SIGKILL comes `TIME` after a forwarded signal")
 	f.StringVar(&o.Metadata, "metadata", "", "a `NOTE` that list, show and waiting runs print")
 	f.StringVar(&o.Instance, "instance", "", "the `NAME` of this holder (default HOST:PID)")
-	f.BoolVarP(&hushed, "quiet", "q", false, "print errors only")
+	f.BoolVarP(&hushed, "quiet", "q", false, "print only errors and serious warnings")
 	f.BoolVarP(&chatty, "verbose", "v", false, "print each step")
 	return cmd
 }

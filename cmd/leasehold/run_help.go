@@ -62,7 +62,7 @@ file, and --schema, --table and --replica again.
 
 Exit codes:
 
-    the command's own, or 128+N if signal N ended it
+    the command's own, or 128 plus the number of the signal that ended it
     64   wrong usage, or an enclosing run holds the lock NAME
     69   the store is not available (--try, --wait)
     71   the system cannot start a process

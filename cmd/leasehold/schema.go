@@ -18,8 +18,7 @@ func (a *app) newSchema() *cobra.Command {
 		Short: "Print the script that creates the table on a server, or run it",
 		Long: `Print the script that creates the table of the locks: for PostgreSQL if --store
 or $LEASEHOLD_STORE names such a server, and otherwise for SQL Server. It
-creates what is missing and changes nothing that exists, so it can run any
-number of times.
+creates what is missing and changes no lock, so it can run any number of times.
 
 --grant PRINCIPAL adds the script that gives a user or a role of the database
 the permissions that leasehold needs, and no others.

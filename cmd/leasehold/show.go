@@ -23,7 +23,7 @@ which process is next in line.
 The exit code is 0 if the lock is held, and 1 if it is free. It is 69 if an
 open transaction blocks the name; the message then names its session.`,
 		Example: `  leasehold show nightly
-  leasehold show nightly >/dev/null || echo free`,
+  leasehold show nightly --json | jq -r .owner`,
 		Args:              nameArg,
 		ValidArgsFunction: a.completeName,
 		RunE: func(cmd *cobra.Command, args []string) error {
