@@ -2,7 +2,6 @@ package benchmarks
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -40,38 +39,24 @@ func BenchmarkPostgres(b *testing.B) {
 		}
 		return err
 	}
-	onNode(b, "bare insert and delete", nil, pair, pair)
-	measured := func(name string, op func() error) { onNode(b, name, nil, op, pair) }
-	measured("acquire and release", func() error { return acquireAndRelease(ctx, st, "bare") })
-	held := store.Claim{Name: "held", Owner: store.NewOwner("bench"), TTL: time.Hour}
-	_, err = st.Acquire(ctx, held)
-	require.NoError(b, err)
-	measured("refused", func() error {
-		_, err := st.Acquire(ctx, store.Claim{Name: "held", Owner: store.NewOwner("bench"), TTL: time.Hour})
-		if errors.Is(err, store.ErrHeld) {
-			return nil
-		}
-		return fmt.Errorf("not refused: %w", err)
-	})
-	renew := func() error {
-		_, err := st.Renew(ctx, []store.Claim{held})
-		return err
-	}
-	measured("renew", renew)
-	var batch []store.Claim
-	for i := range store.MaxBatch {
-		c := store.Claim{Name: fmt.Sprint("batch ", i), Owner: held.Owner, TTL: time.Hour}
-		_, err := st.Acquire(ctx, c)
+	operations(b, st, nil, pair)
+
+	batch := make([]store.Claim, store.MaxBatch)
+	for i := range batch {
+		batch[i] = store.Claim{Name: fmt.Sprint("batch ", i), Owner: store.NewOwner("bench"), TTL: time.Hour}
+		_, err := st.Acquire(ctx, batch[i])
 		require.NoError(b, err)
-		batch = append(batch, c)
 	}
-	measured("renew 500 at once", func() error {
-		_, err := st.Renew(ctx, batch)
-		return err
+	renew := func(claims []store.Claim) func() error {
+		return func() error {
+			_, err := st.Renew(ctx, claims)
+			return err
+		}
+	}
+	onNode(b, "renew 500 at once", nil, renew(batch), pair)
+	b.Run("hand-over", func(b *testing.B) {
+		handOver(b, client(b, st, mutex.Config{}), client(b, open(), mutex.Config{}), renew(batch[:1]))
 	})
-	locks := client(b, st, mutex.Config{})
-	measured("lock and unlock", func() error { return lockAndUnlock(ctx, locks) })
-	b.Run("hand-over", func(b *testing.B) { handOver(b, locks, client(b, open(), mutex.Config{}), renew) })
 }
 
 // handOver passes a lock between two processes that hold it for a while. It reports the median time from the call of

@@ -3,8 +3,6 @@ package benchmarks
 import (
 	"context"
 	"database/sql"
-	"errors"
-	"fmt"
 	"os"
 	"testing"
 	"time"
@@ -16,7 +14,6 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
 	"github.com/aaravsoft/leasehold/mutex"
-	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
 
@@ -42,62 +39,7 @@ func onServer(b *testing.B, dsn string, work func() engine.Work) {
 	db, err := sql.Open("sqlserver", dsn)
 	require.NoError(b, err)
 	b.Cleanup(func() { require.NoError(b, db.Close()) })
-
-	pair := func() error { return insertAndDelete(ctx, db) }
-	onNode(b, "bare insert and delete", work, pair, pair)
-	measured := func(name string, op func() error) { onNode(b, name, work, op, pair) }
-	measured("acquire and release", func() error { return acquireAndRelease(ctx, st, "bare") })
-	held := store.Claim{Name: "held", Owner: store.NewOwner("bench"), TTL: time.Hour}
-	_, err = st.Acquire(ctx, held)
-	require.NoError(b, err)
-	measured("refused", func() error {
-		_, err := st.Acquire(ctx, store.Claim{Name: "held", Owner: store.NewOwner("bench"), TTL: time.Hour})
-		if errors.Is(err, store.ErrHeld) {
-			return nil
-		}
-		return fmt.Errorf("not refused: %w", err)
-	})
-	measured("renew", func() error {
-		_, err := st.Renew(ctx, []store.Claim{held})
-		return err
-	})
-	_, err = st.Release(ctx, []store.Claim{held})
-	require.NoError(b, err)
-	locks := client(b, st, mutex.Config{})
-	measured("lock and unlock", func() error { return lockAndUnlock(ctx, locks) })
-}
-
-// onNode measures op, and counts the server's work if it can. Then op takes turns with the bare pair, so that a change
-// in the speed of the machine does not change their ratio.
-func onNode(b *testing.B, name string, work func() engine.Work, op, pair func() error) {
-	b.Run(name, func(b *testing.B) {
-		timed := func(f func() error) time.Duration {
-			began := time.Now()
-			require.NoError(b, f())
-			return time.Since(began)
-		}
-		for range 20 { // do not measure what a server does only once per connection and statement
-			timed(op)
-			timed(pair)
-		}
-		var before engine.Work
-		if work != nil {
-			before = work()
-		}
-		loop(b, op)
-		if work != nil {
-			done := work().Sub(before)
-			b.ReportMetric(float64(done.Statements)/float64(b.N), "statements/op")
-			b.ReportMetric(float64(done.Commits)/float64(b.N), "commits/op")
-			b.ReportMetric(float64(done.TableVariables)/float64(b.N), "table-variables/op")
-		}
-		var own, bare time.Duration
-		for range b.N {
-			own += timed(op)
-			bare += timed(pair)
-		}
-		b.ReportMetric(float64(own)/float64(bare), "x-bare-pair")
-	})
+	operations(b, st, work, func() error { return insertAndDelete(ctx, db) })
 }
 
 func insertAndDelete(ctx context.Context, db *sql.DB) error {
@@ -107,23 +49,6 @@ func insertAndDelete(ctx context.Context, db *sql.DB) error {
 		_, err = db.ExecContext(ctx, "DELETE FROM [leasehold].[Benchmark] WHERE LeaseName = @p1", "pair")
 	}
 	return err
-}
-
-func acquireAndRelease(ctx context.Context, st store.Store, name string) error {
-	c := store.Claim{Name: name, Owner: store.NewOwner("bench"), TTL: 30 * time.Second}
-	if _, err := st.Acquire(ctx, c); err != nil {
-		return err
-	}
-	_, err := st.Release(ctx, []store.Claim{c})
-	return err
-}
-
-func lockAndUnlock(ctx context.Context, locks *mutex.Client) error {
-	g, err := locks.Lock(ctx, "lock")
-	if err != nil {
-		return err
-	}
-	return g.Unlock()
 }
 
 // share contains a lock, a store and a connection pool on a driver that answers at once from memory. So it measures the
