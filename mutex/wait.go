@@ -167,7 +167,8 @@ func (q *nameQueue) successor(h *heldLock) (_ *tenure.Tenure, waited time.Durati
 	return q.tenure, waited
 }
 
-// dropSuccessor takes that owner id out of the queue if all callers have left, and reports whether it did.
+// dropSuccessor takes that owner id out of the queue if all callers have left, and reports whether it did. No caller can
+// have its grant yet: the queue stands still until the release has ended, since an unlocked guard cannot be lost before.
 func (q *nameQueue) dropSuccessor() bool {
 	q.client.mu.Lock()
 	defer q.client.mu.Unlock()
