@@ -71,9 +71,9 @@ func (a *app) list(ctx context.Context, prefix string, f listFlags) error {
 	defer st.Close()
 	switch {
 	case !f.watch:
-		return a.printList(readList(ctx, st, prefix), f.format(), func(store.Lease) {})
+		return a.printList(readList(ctx, st, prefix), prefix, f.format(), func(store.Lease) {})
 	case f.format() != display.Short || !a.terminal().IsScreen():
-		return a.watchLines(ctx, readList(ctx, st, prefix), f.format())
+		return a.watchLines(ctx, readList(ctx, st, prefix), prefix, f.format())
 	}
 	read := func(ctx context.Context) leases { return readList(ctx, st, prefix) }
 	err = a.terminal().Watch(ctx, a.address.Name(), read, a.brief)
@@ -103,7 +103,7 @@ func readList(ctx context.Context, st store.Inspector, prefix string) leases {
 }
 
 // printList prints the list once, and passes each lease to printed.
-func (a *app) printList(all leases, format display.Format, printed func(store.Lease)) error {
+func (a *app) printList(all leases, prefix string, format display.Format, printed func(store.Lease)) error {
 	list, empty := display.NewList(a.stdout, format, a.terminal().Width()), true
 	for l, err := range all {
 		if err != nil {
@@ -118,26 +118,30 @@ func (a *app) printList(all leases, format display.Format, printed func(store.Le
 		printed(l)
 		empty = false
 	}
-	if empty && format != display.JSONLines {
+	switch {
+	case !empty || format == display.JSONLines:
+	case prefix == "":
 		a.notices.Tell("no locks in %s", a.address.Label())
+	default:
+		a.notices.Tell("no locks in %s start with %s", a.address.Label(), display.Quote(prefix))
 	}
 	return output(list.Flush())
 }
 
 // watchLines prints the list once and then each change. As JSON it prints the list every second.
-func (a *app) watchLines(ctx context.Context, all leases, format display.Format) error {
+func (a *app) watchLines(ctx context.Context, all leases, prefix string, format display.Format) error {
 	var tracker display.Tracker
 	outage, listed := "", false
 	for tick := time.Tick(display.WatchInterval); ; {
 		var err error
 		switch {
 		case format == display.JSONLines:
-			err = a.printList(all, format, func(store.Lease) {})
+			err = a.printList(all, prefix, format, func(store.Lease) {})
 		case listed:
 			err = a.printChanges(all, &tracker)
 		default:
 			tracker.Begin()
-			err = a.printList(all, format, func(l store.Lease) { tracker.See(l, time.Now()) })
+			err = a.printList(all, prefix, format, func(l store.Lease) { tracker.See(l, time.Now()) })
 		}
 		switch {
 		case ctx.Err() != nil:

@@ -20,7 +20,7 @@ import (
 
 var picture = flag.Bool("picture", false, "write docs/img/watch.svg, the picture of list --watch")
 
-// TestPicture creates the picture in the README: a lock changes hands because its holder is killed. It shows what the
+// TestPicture creates the picture in the manual: a lock changes hands because its holder is killed. It shows what the
 // tool wrote to a terminal, one frame a second. To create it again: go test ./cmd/leasehold -run TestPicture -picture
 func TestPicture(t *testing.T) {
 	if !*picture {
@@ -34,7 +34,7 @@ func TestPicture(t *testing.T) {
 	}{
 		{"invoices/2026-12", "billing-2:1", "monthly closing", 12*time.Minute + 40*time.Second},
 		{"leader/scheduler", "web1:4711", "", 52 * time.Hour},
-		{"search/reindex", "worker-7:318", "by anna", 3*time.Hour + 5*time.Minute},
+		{"search/reindex", "worker-7:318", "all products", 3*time.Hour + 5*time.Minute},
 	} {
 		w.start("run", l.name, "--ttl", "15", "--instance", l.instance, "--metadata", l.note, "--", "sh", "-c", "echo $$; exec sleep 1000").ready()
 		w.backdate(l.name, l.held)
@@ -58,7 +58,7 @@ func TestPicture(t *testing.T) {
 	frames := strings.Split(text, topLeft)[1:]
 	path := filepath.Join("..", "..", "docs", "img", "watch.svg")
 	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
-	d := drawing{columns: columns, rows: rows - 1, names: strings.NewReplacer("sqlite:"+w.path, "sqlserver://app@db.example.com?database=app")}
+	d := drawing{columns: columns, rows: rows - 1, names: strings.NewReplacer("sqlite:"+w.path, "sqlite:locks.db")}
 	require.NoError(t, os.WriteFile(path, []byte(d.draw(frames)), 0o644))
 }
 

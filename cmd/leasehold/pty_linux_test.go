@@ -172,10 +172,10 @@ func TestTerminal(t *testing.T) {
 			"test -t 0 && test -t 1 && test -t 2 && echo all three; stty -echo; echo name?; read name; stty echo; echo hello $name")
 		tt.expect("all three")
 		tt.expect("name?")
-		tt.write("anna\n")
-		tt.expect("hello anna")
+		tt.write("world\n")
+		tt.expect("hello world")
 		assert.Zero(t, tt.wait())
-		assert.NotContains(t, tt.out.String(), "anna\r\nhello", "stty -echo works")
+		assert.NotContains(t, tt.out.String(), "world\r\nhello", "stty -echo works")
 	})
 
 	t.Run("^C reaches only a command that reads", func(t *testing.T) {

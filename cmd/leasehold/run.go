@@ -82,6 +82,9 @@ func (a *app) newRun() *cobra.Command {
 
 // runJob runs the job, and turns its outcome into an exit code.
 func (a *app) runJob(ctx context.Context, o runOptions) error {
+	if o.MinHold > 0 && o.Wait >= o.MinHold {
+		a.notices.Tell("--wait is not shorter than --min-hold, so a run that waits repeats the job; shorten --wait if it must run once")
+	}
 	err := job.Run(ctx, o.Job, job.Tool{
 		Open:    func(ctx context.Context) (job.Store, error) { return a.openForJob(ctx, o) },
 		Environ: a.address.Environ,

@@ -13,20 +13,20 @@ func TestTable(t *testing.T) {
 	table := func(width int) *table {
 		return &table{width: width, columns: []column{{cutMiddles, 8}, {}, {cutEnds, 15}}, rows: [][]cell{
 			cells("NAME", "AGE", "NOTE"),
-			cells("invoices/customer-4711/settlement", "3m12s", "by anna on her laptop"),
+			cells("invoices/customer-4711/settlement", "3m12s", "by cron on the laptop"),
 			cells("日本語の名前/夜間バッチ", "1s", ""),
 			{{text: "job", style: bold}, {text: "2s"}, {text: "a"}},
 		}}
 	}
 	assert.Equal(t, []string{
 		"NAME                               AGE    NOTE",
-		"invoices/customer-4711/settlement  3m12s  by anna on her laptop",
+		"invoices/customer-4711/settlement  3m12s  by cron on the laptop",
 		"日本語の名前/夜間バッチ            1s",
 		"\x1b[1mjob\x1b[m                                2s     a",
 	}, table(0).lines())
 	assert.Equal(t, []string{
 		"NAME                    AGE    NOTE",
-		"invoices/cu…settlement  3m12s  by anna on her…",
+		"invoices/cu…settlement  3m12s  by cron on the…",
 		"日本語の名…/夜間バッチ  1s",
 	}, table(46).lines()[:3])
 	for width := 32; width < 70; width++ {

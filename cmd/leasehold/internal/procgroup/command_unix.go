@@ -32,7 +32,9 @@ func findCommand(argv, env []string) (command, error) {
 	if exists(path) {
 		return command{Path: path, Args: argv, Env: env}, nil
 	}
-	if strings.ContainsAny(name, " \t\n;|&<>") {
+	if here, err := os.Stat(name); err == nil && !here.IsDir() {
+		missing = fmt.Errorf("%w; for the one in this folder, write ./%s", missing, name)
+	} else if strings.ContainsAny(name, " \t\n;|&<>") {
 		missing = fmt.Errorf("%w; for a shell command, write -- sh -c 'COMMAND'", missing)
 	}
 	return command{}, &ExecError{Name: cmp.Or(name, `""`), Code: CodeNotFound, Err: missing}
