@@ -189,8 +189,8 @@ func (c *Client) limitWait(w *waiter, wait time.Duration, t timing) {
 	w.Until, w.Grace = w.started.Add(wait), min(t.attempt(), maxGrace)
 	if wait == 0 {
 		w.Grace = t.attempt()
-		if c.replicas != nil {
-			w.Grace = max(w.Grace, t.confirm)
+		if c.replicas != nil { // stay until the wait for the replicas has ended: only then is the class of the error known
+			w.Grace = max(w.Grace, t.confirm+min(t.attempt(), maxGrace))
 		}
 	}
 }

@@ -215,6 +215,16 @@ func TestConfirmedGrants(t *testing.T) {
 			require.Zero(t, a.Health(t.Context()).Breaker.Failures, "the primary has not failed")
 		})
 	}
+	bubble(t, "TryLock waits for the last check of the replicas, so its error has a stable class", func(t *testing.T) {
+		r := newPairRig(t)
+		r.set(func() { r.refuse = &store.MisconfiguredError{Remedy: "replica two: create the table"} })
+		a := r.client(Config{})
+		for range 20 { // timers that are due together fire in any order
+			_, err := a.TryLock(t.Context(), "job")
+			require.ErrorIs(t, err, ErrMisconfigured)
+			synctest.Wait()
+		}
+	})
 	bubble(t, "a grant that comes later than ConfirmTimeout is given back", func(t *testing.T) {
 		r := newPairRig(t)
 		a := r.client(Config{ConfirmTimeout: time.Second})
