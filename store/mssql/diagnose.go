@@ -58,7 +58,7 @@ type node struct {
 
 func (p *pool) node(ctx context.Context) (n node, err error) {
 	err = n.ReadClock(func() (now time.Time, err error) {
-		err = p.query(ctx, call{op: "ask who the server is", cancel: true, sql: nodeSQL, args: []any{nvarchar("")}}, func() {}, func(rows *sql.Rows) error {
+		err = p.query(ctx, call{op: "first query", cancel: true, sql: nodeSQL, args: []any{nvarchar("")}}, func() {}, func(rows *sql.Rows) error {
 			return rows.Scan(&n.Name, &n.version, &n.edition, &n.database, &n.login, &n.Replica, &now)
 		})
 		return now, err

@@ -20,6 +20,9 @@ const (
 	nodeSQL = `SELECT pg_postmaster_start_time(), current_setting('server_version'), current_database()::text, current_user::text, pg_is_in_recovery(),
 	current_setting('fsync'), current_setting('default_transaction_isolation'), clock_timestamp()`
 
+	// An ordinary user sees the rows, but NULL as their state.
+	standbysSQL = `SELECT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state IS DISTINCT FROM 'sync')`
+
 	permissionsSQL = `SELECT r FROM unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS r WHERE NOT has_table_privilege(to_regclass($1), r)
 UNION ALL SELECT 'USAGE of the sequence of tokens' WHERE NOT has_sequence_privilege(to_regclass($2), 'USAGE')`
 )
@@ -39,7 +42,19 @@ func (s *Store) Diagnose(ctx context.Context) []store.Finding {
 	if !slices.ContainsFunc(list, func(f store.Finding) bool { return f.Problem }) { // otherwise it could fail for a reason that is reported already
 		list = append(list, store.CheckRoundTrip(ctx, s))
 	}
+	if len(s.replicas.Nodes) == 0 && s.replicates(ctx) {
+		return append(list, store.Finding{
+			Check: "replicas", Found: "none are named, but another server replicates this one",
+			Remedy: "if it can become primary without the last commits, two processes can hold a lock: name all nodes with Config.Replicas or --replica",
+		})
+	}
 	return append(list, s.replicas.Diagnose(ctx, primary.Server)...)
+}
+
+// replicates reports whether the server shows a follower that is not known to be synchronous.
+func (s *Store) replicates(ctx context.Context) (found bool) {
+	err := s.pool.query(ctx, call{op: "find standbys", ends: true, sql: standbysSQL}, func(rows pgx.Rows) error { return rows.Scan(&found) })
+	return err == nil && found // an administrator may have closed the view
 }
 
 // node describes a server, as reported by itself.
@@ -51,7 +66,7 @@ type node struct {
 func (p *pool) node(ctx context.Context) (n node, err error) {
 	err = n.ReadClock(func() (now time.Time, err error) {
 		var started time.Time
-		err = p.query(ctx, call{op: "ask who the server is", ends: true, sql: nodeSQL}, func(rows pgx.Rows) error {
+		err = p.query(ctx, call{op: "first query", ends: true, sql: nodeSQL}, func(rows pgx.Rows) error {
 			return rows.Scan(&started, &n.version, &n.database, &n.user, &n.Replica, &n.fsync, &n.isolation, &now)
 		})
 		n.Name = serverName(started)

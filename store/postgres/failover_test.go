@@ -46,6 +46,12 @@ func TestFailover(t *testing.T) {
 		require.ErrorIs(t, err, store.ErrMisconfigured, "the standby was not asked")
 	}
 
+	t.Run("Diagnose warns of a standby that is not named", func(t *testing.T) {
+		f := finding(t, plain, "replicas")
+		assert.Contains(t, f.Remedy, "--replica")
+		assert.False(t, f.Problem)
+	})
+
 	t.Run("ERR-08 settings for the primary do not keep a standby from confirming", func(t *testing.T) {
 		for _, setting := range []string{"target_session_attrs=read-write", "default_transaction_isolation=serializable"} {
 			s := open(t, a.DSN(), postgres.Config{Replicas: []string{a.DSN(setting), b.DSN(setting)}})
