@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/job"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/measure"
 	"github.com/aaravsoft/leasehold/mutex/tune"
 )
@@ -100,6 +101,9 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 		advice.Reasons = slices.DeleteFunc(advice.Reasons, func(r tune.Reason) bool { return r.Setting == "connections" })
 	}
 	report := measure.Report{Measurement: m, Store: a.address.Name(), Advice: advice}
+	if ttl := job.TTLLike(advice.Config.TTL); f.goals.Takeover == 0 || ttl < f.goals.Takeover {
+		report.RunTTL = ttl
+	}
 	if f.json {
 		err = output(report.WriteJSON(a.stdout))
 	} else {

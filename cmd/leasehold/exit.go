@@ -93,6 +93,9 @@ func (a *app) brief(err error) string {
 		return blocked.Error()
 	}
 	said, login := reported(err)
+	if down, ok := errors.AsType[*store.UnavailableError](err); ok && errors.Is(down, mutex.ErrNotConfirmed) {
+		return down.Err.Error() + `; "leasehold doctor" checks each replica`
+	}
 	if errors.Is(err, mutex.ErrNotConfirmed) && said != "" {
 		return err.Error() // it names the replica
 	}

@@ -48,7 +48,7 @@ func (a *app) show(ctx context.Context, name string, asJSON bool) error {
 		if asJSON {
 			return exitWith(codeNoMatch)
 		}
-		a.notices.Tell("no such lock in %s", a.address.Label())
+		a.notices.Tell("looked in %s", a.address.Label())
 		return errors.Join(a.printf("%s is free\n", display.Quote(name)), exitWith(codeNoMatch))
 	case err != nil:
 		return explainWait(ctx, st, name, err)

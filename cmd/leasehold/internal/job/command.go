@@ -131,20 +131,26 @@ func (c *command) due(left time.Duration) bool {
 	return left <= 0
 }
 
+// leads returns how long before the end of trust the command gets SIGTERM and SIGKILL.
+func (r *runner) leads() (term, kill time.Duration) {
+	warning := timingFor(r.TTL).warning()
+	kill = min(warning/4, maxKillLead)
+	return min(r.Grace+kill, warning), kill
+}
+
 // checkTrust stops the command while the lock is still trusted.
 func (c *command) checkTrust() {
 	const late = "it did not stop in time"
-	warning := timingFor(c.TTL).warning()
-	lead := min(warning/4, maxKillLead)
+	termLead, killLead := c.leads()
 	trust := c.guard.Remaining()
 	if err := c.guard.Err(); err != nil {
 		c.lose(err)
-		if c.broken() && c.due(time.Until(c.brokenUntil)-lead) {
+		if c.broken() && c.due(time.Until(c.brokenUntil)-killLead) {
 			c.kill(late)
 		}
 		return
 	}
-	if !c.warned() && c.due(trust-min(c.Grace+lead, warning)) {
+	if !c.warned() && c.due(trust-termLead) {
 		c.warnedAt = time.Now()
 		why := "the store does not answer"
 		if failure := c.failure.Load(); failure != nil {
@@ -154,7 +160,7 @@ func (c *command) checkTrust() {
 		c.ask(syscall.SIGTERM)
 	}
 	// If a late renewal succeeds, trust does not end, but the grace does.
-	if c.warned() && (c.due(trust-lead) || c.due(c.Grace-time.Since(c.warnedAt))) {
+	if c.warned() && (c.due(trust-killLead) || c.due(c.Grace-time.Since(c.warnedAt))) {
 		c.kill(late)
 	}
 }

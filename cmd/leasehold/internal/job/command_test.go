@@ -4,6 +4,7 @@ package job
 
 import (
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
+	"github.com/aaravsoft/leasehold/mutex/tune"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -115,7 +117,33 @@ func TestInterrupt(t *testing.T) {
 	})
 }
 
+func TestRecommendedTTL(t *testing.T) {
+	for name, fault := range map[string]faultstore.Fault{
+		"refuses":   {Ops: faultstore.Renew, Fail: &store.UnavailableError{Op: "renew"}},
+		"is silent": {Ops: faultstore.Renew, HangBefore: true},
+	} {
+		for _, outage := range []time.Duration{300 * time.Millisecond, time.Second, 3 * time.Second, 10 * time.Second, 11 * time.Second, time.Minute} {
+			withRig(t, "a job survives a store that "+name+" for "+outage.String(), func(t *testing.T, r *rig) {
+				advice, err := tune.Recommend(tune.Measured{}, tune.Goals{Outage: outage})
+				require.NoError(t, err)
+				r.TTL = TTLLike(advice.Config.TTL)
+				fault.Before = sync.OnceFunc(func() { time.AfterFunc(outage, r.faults.Clear) }) // the worst moment: at a renewal
+				r.faults.Add(fault)
+				defer r.faults.Free()
+				require.NoError(t, r.runWith(&fakeProcess{runs: 2 * r.TTL}))
+				assert.Contains(t, r.said.String(), "could not be renewed")
+			})
+		}
+	}
+}
+
 func TestWarning(t *testing.T) {
+	withRig(t, "a failed renewal says when TERM will come", func(t *testing.T, r *rig) {
+		losses["an outage"](r)
+		require.ErrorIs(t, r.runWith(&fakeProcess{runs: time.Hour}), ErrLost)
+		assert.Equal(t, 18500*time.Millisecond, r.took)
+		assert.Regexp(t, `trying again for [789](\.\d)?s`, r.said.String(), "the renewal comes after 9 to 11 s")
+	})
 	t.Run("CLI-02 TERM comes after a failed renewal, not after a late one", func(t *testing.T) {
 		for _, ttl := range []time.Duration{200 * time.Millisecond, time.Second, 10 * time.Second, 30 * time.Second, 24 * time.Hour} {
 			tm := timingFor(ttl)

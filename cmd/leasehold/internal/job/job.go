@@ -64,3 +64,8 @@ func (j Job) RefusedBy(held *store.HeldError) string {
 	}
 	return display.RefusedBy(held)
 }
+
+// TTLLike returns the TTL with which a job survives the same outages as a lock of the library does with ttl. A job has
+// only half of the time for retries, since the other half is for its command to stop. Short TTLs also need room for the
+// pause between two retries.
+func TTLLike(ttl time.Duration) time.Duration { return ttl + max(ttl, 8*time.Second) }

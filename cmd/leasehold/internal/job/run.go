@@ -127,7 +127,9 @@ func (r *runner) hooks() mutex.Hooks {
 		},
 		AtRisk: func(e mutex.Event) {
 			r.failure.Store(&e.Err)
-			r.Notices.Tell("%s could not be renewed, trying again for %s: %s", display.Quote(e.Name), display.Span(e.Left), r.Explain(e.Err))
+			if term, _ := r.leads(); e.Left > term { // otherwise checkTrust reports it
+				r.Notices.Tell("%s could not be renewed, trying again for %s: %s", display.Quote(e.Name), display.Span(e.Left-term), r.Explain(e.Err))
+			}
 			r.Notices.Detail("%v", e.Err)
 		},
 		Released: func(e mutex.Event) {

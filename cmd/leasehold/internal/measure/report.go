@@ -16,8 +16,9 @@ import (
 // Report is a measurement with the advice that follows from it.
 type Report struct {
 	*Measurement
-	Store  string      // its URL, without the password
-	Advice tune.Advice // without reasons if the goals cannot be met
+	Store  string        // its URL, without the password
+	Advice tune.Advice   // without reasons if the goals cannot be met
+	RunTTL time.Duration // with which "leasehold run" meets the goals; zero: none does
 }
 
 // Text returns the report for people, in lines that fit a width. 0 means no limit.
@@ -53,8 +54,8 @@ func (r Report) toPaste() string {
 		code += ", ConfirmTimeout: " + goDuration(c.ConfirmTimeout)
 	}
 	text := code + "}"
-	if scaled {
-		text = fmt.Sprintf("leasehold run --ttl %v …\n", c.TTL) + text
+	if scaled && r.RunTTL > 0 {
+		text = fmt.Sprintf("leasehold run --ttl %v … # longer, because run stops its command early\n", r.RunTTL) + text
 	}
 	switch n := r.Advice.Connections; {
 	case n == 0:
