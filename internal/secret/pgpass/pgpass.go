@@ -42,9 +42,11 @@ func Password(ctx context.Context, path string, c *pgconn.Config) string {
 	if err != nil {
 		return ""
 	}
-	host := c.Host
-	if network, _ := pgconn.NetworkAddress(c.Host, c.Port); network == "unix" {
-		host = "localhost"
+	find := func(host string) string {
+		return entries.FindPassword(host, strconv.Itoa(int(c.Port)), c.Database, c.User)
 	}
-	return entries.FindPassword(host, strconv.Itoa(int(c.Port)), c.Database, c.User)
+	if network, _ := pgconn.NetworkAddress(c.Host, c.Port); network == "unix" {
+		return cmp.Or(find("localhost"), find(c.Host)) // the driver knows only the first; psql also knows the socket's folder
+	}
+	return find(c.Host)
 }
