@@ -21,7 +21,8 @@ const (
 	current_setting('fsync'), current_setting('default_transaction_isolation'), clock_timestamp()`
 
 	// An ordinary user sees the rows, but NULL as their state.
-	standbysSQL = `SELECT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state IS DISTINCT FROM 'sync')`
+	standbysSQL = `SELECT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state IS DISTINCT FROM 'sync'
+	OR current_setting('synchronous_commit') = 'local')`
 
 	permissionsSQL = `SELECT r FROM unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS r WHERE NOT has_table_privilege(to_regclass($1), r)
 UNION ALL SELECT 'USAGE of the sequence of tokens' WHERE NOT has_sequence_privilege(to_regclass($2), 'USAGE')`
@@ -51,7 +52,7 @@ func (s *Store) Diagnose(ctx context.Context) []store.Finding {
 	return append(list, s.replicas.Diagnose(ctx, primary.Server)...)
 }
 
-// replicates reports whether the server shows a follower that is not known to be synchronous.
+// replicates reports whether the server shows a follower for which commits may not wait.
 func (s *Store) replicates(ctx context.Context) (found bool) {
 	err := s.pool.query(ctx, call{op: "find standbys", ends: true, sql: standbysSQL}, func(rows pgx.Rows) error { return rows.Scan(&found) })
 	return err == nil && found // an administrator may have closed the view
