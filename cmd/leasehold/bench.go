@@ -100,10 +100,7 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 		advice.Connections = 0
 		advice.Reasons = slices.DeleteFunc(advice.Reasons, func(r tune.Reason) bool { return r.Setting == "connections" })
 	}
-	report := measure.Report{Measurement: m, Store: a.address.Name(), Advice: advice}
-	if ttl := job.TTLLike(advice.Config.TTL); f.goals.Takeover == 0 || ttl < f.goals.Takeover {
-		report.RunTTL = ttl
-	}
+	report := measure.Report{Measurement: m, Store: a.address.Name(), Advice: advice, RunTTL: runTTL(advice, f.goals)}
 	if f.json {
 		err = output(report.WriteJSON(a.stdout))
 	} else {
@@ -113,4 +110,13 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 		err = output(report.WriteSVG(f.svg))
 	}
 	return cmp.Or(err, contradiction)
+}
+
+// runTTL returns a --ttl with which run meets the goals, or zero. The margin of run is always a tenth of its TTL.
+func runTTL(advice tune.Advice, goals tune.Goals) time.Duration {
+	ttl := job.TTLLike(advice.Config.TTL)
+	if ttl > 24*time.Hour || ttl/10 < advice.Config.Margin || goals.Takeover > 0 && ttl >= goals.Takeover {
+		return 0
+	}
+	return ttl
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/mutex/tune"
 	"github.com/aaravsoft/leasehold/store/sqlite"
 )
 
@@ -62,6 +63,20 @@ func TestBench(t *testing.T) {
 	require.NoError(t, err)
 	assert.NoError(t, xml.Unmarshal(svg, new(struct{})))
 	assert.Zero(t, rows(t, st))
+}
+
+func TestRunTTL(t *testing.T) {
+	for goals, want := range map[tune.Goals]time.Duration{
+		{}:                           58 * time.Second,
+		{Takeover: time.Minute}:      58 * time.Second,
+		{Takeover: 40 * time.Second}: 0,
+		{Skew: 20 * time.Second}:     0,
+		{Outage: 10 * time.Hour}:     0,
+	} {
+		advice, err := tune.Recommend(tune.Measured{}, goals)
+		require.NoError(t, err)
+		assert.Equal(t, want, runTTL(advice, goals), "%+v", goals)
+	}
 }
 
 func TestBenchText(t *testing.T) {

@@ -18,7 +18,7 @@ type Report struct {
 	*Measurement
 	Store  string        // its URL, without the password
 	Advice tune.Advice   // without reasons if the goals cannot be met
-	RunTTL time.Duration // with which "leasehold run" meets the goals; zero: none does
+	RunTTL time.Duration // with which "leasehold run" meets the goals; zero: none is known
 }
 
 // Text returns the report for people, in lines that fit a width. 0 means no limit.
@@ -45,17 +45,18 @@ func (r Report) Text(width int) string {
 // toPaste returns the settings as flags and as Go code. It omits settings that follow from the TTL.
 func (r Report) toPaste() string {
 	c := r.Advice.Config
-	scaled := c.Renew == c.TTL/3 && c.Margin == c.TTL/10
 	code := "mutex.Config{TTL: " + goDuration(c.TTL)
-	if !scaled {
+	if c.Renew != c.TTL/3 || c.Margin != c.TTL/10 {
 		code += ", Renew: " + goDuration(c.Renew) + ", Margin: " + goDuration(c.Margin)
 	}
 	if c.ConfirmTimeout > 0 {
 		code += ", ConfirmTimeout: " + goDuration(c.ConfirmTimeout)
 	}
 	text := code + "}"
-	if scaled && r.RunTTL > 0 {
-		text = fmt.Sprintf("leasehold run --ttl %v … # longer, because run stops its command early\n", r.RunTTL) + text
+	if r.RunTTL > 0 {
+		text = fmt.Sprintf("leasehold run --ttl %v … # run needs more; a crash blocks others this long\n", r.RunTTL) + text
+	} else {
+		text = "// Only for the library: with this TTL, leasehold run may miss these goals.\n" + text
 	}
 	switch n := r.Advice.Connections; {
 	case n == 0:
@@ -100,6 +101,7 @@ func (r Report) WriteJSON(w io.Writer) error {
 	}
 	type settings struct {
 		TTL         float64  `json:"ttl_seconds"`
+		RunTTL      float64  `json:"run_ttl_seconds,omitempty"`
 		Renew       float64  `json:"renew_seconds"`
 		Margin      float64  `json:"margin_seconds"`
 		Confirm     float64  `json:"confirm_timeout_seconds,omitempty"`
@@ -122,7 +124,7 @@ func (r Report) WriteJSON(w io.Writer) error {
 	if c := r.Advice.Config; len(r.Advice.Reasons) > 0 {
 		out.Recommended = &settings{
 			TTL: c.TTL.Seconds(), Renew: c.Renew.Seconds(), Margin: c.Margin.Seconds(), Confirm: c.ConfirmTimeout.Seconds(),
-			Connections: r.Advice.Connections, Takeover: r.Advice.Takeover.Seconds(),
+			RunTTL: r.RunTTL.Seconds(), Connections: r.Advice.Connections, Takeover: r.Advice.Takeover.Seconds(),
 		}
 		for _, why := range r.Advice.Reasons {
 			out.Recommended.Reasons = append(out.Recommended.Reasons, reason(why))
