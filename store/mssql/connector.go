@@ -35,9 +35,8 @@ type connector struct {
 	dialLimit time.Duration
 	readLimit time.Duration
 
-	mu     sync.Mutex
-	open   map[*socket]struct{}  // all open sockets, for Close
-	logins map[*sockets]struct{} // the running logins
+	open   registry[*socket]  // all open sockets, for Close
+	logins registry[*sockets] // the running logins
 }
 
 var (
@@ -46,10 +45,7 @@ var (
 )
 
 func newConnector(base driver.Connector, login func(context.Context, *sockets) (driver.Conn, error)) *connector {
-	return &connector{
-		login: login, base: base, dialLimit: dialLimit, readLimit: readLimit,
-		open: map[*socket]struct{}{}, logins: map[*sockets]struct{}{},
-	}
+	return &connector{login: login, base: base, dialLimit: dialLimit, readLimit: readLimit}
 }
 
 // limitBy takes the time limits that a connection string sets.
@@ -69,7 +65,8 @@ func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, loginLimit, fmt.Errorf("no login within %v", loginLimit))
 	defer cancel()
 	sockets := &sockets{connector: c}
-	defer register(&c.mu, c.logins, sockets)()
+	c.logins.add(sockets)
+	defer c.logins.remove(sockets)
 	// When the socket is closed, everything that the driver does in a login ends.
 	stop := context.AfterFunc(ctx, sockets.close)
 	conn, err := c.login(ctx, sockets)
@@ -97,31 +94,40 @@ func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 // waitsForToken reports whether a login has reached the server, and now waits for something else. That is a token,
 // for which a person may be typing a password.
 func (c *connector) waitsForToken() bool {
-	c.mu.Lock()
-	logins := slices.Collect(maps.Keys(c.logins))
-	c.mu.Unlock()
-	return slices.ContainsFunc(logins, (*sockets).resting)
+	return slices.ContainsFunc(c.logins.all(), (*sockets).resting)
 }
 
 // Close ends all calls that still wait for the server. database/sql calls it when the pool is closed.
 func (c *connector) Close() error {
-	c.mu.Lock()
-	open := slices.Collect(maps.Keys(c.open))
-	c.mu.Unlock()
-	for _, s := range open {
+	for _, s := range c.open.all() {
 		_ = s.Close()
 	}
 	return nil
 }
 
-// register adds an element to a set that mu guards. It returns the function that removes it.
-func register[T comparable](mu *sync.Mutex, set map[T]struct{}, element T) (remove func()) {
-	mu.Lock()
-	defer mu.Unlock()
-	set[element] = struct{}{}
-	return func() {
-		mu.Lock()
-		defer mu.Unlock()
-		delete(set, element)
+// registry is a set that several goroutines use. The zero value is empty.
+type registry[T comparable] struct {
+	mu  sync.Mutex
+	set map[T]struct{}
+}
+
+func (r *registry[T]) add(element T) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.set == nil {
+		r.set = map[T]struct{}{}
 	}
+	r.set[element] = struct{}{}
+}
+
+func (r *registry[T]) remove(element T) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.set, element)
+}
+
+func (r *registry[T]) all() []T {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Keys(r.set))
 }

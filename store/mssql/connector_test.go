@@ -79,9 +79,7 @@ func TestConnector(t *testing.T) {
 			logins, _, _ = c.state()
 			assert.Zero(t, logins)
 			assert.EqualValues(t, 1, sim.Wire.Stats().Accepted, "one login for both callers")
-			c.connector.mu.Lock()
-			sockets := len(c.connector.open)
-			c.connector.mu.Unlock()
+			sockets := len(c.connector.open.all())
 			assert.Zero(t, sockets)
 			for _, conn := range sim.Wire.Conns() {
 				assert.True(t, conn.HungUp, "by the client, though the server still holds its end")
@@ -298,4 +296,33 @@ func TestSocketOfTheSession(t *testing.T) {
 	require.False(t, s.ended())
 	require.NoError(t, server.Close())
 	require.Eventually(t, s.ended, time.Minute, time.Millisecond)
+}
+
+type pipeDialer struct{}
+
+func (pipeDialer) DialContext(context.Context, string, string) (net.Conn, error) {
+	conn, _ := net.Pipe()
+	return conn, nil
+}
+
+func TestCloseWhileASocketIsOpened(t *testing.T) {
+	c := newConnector(nil, nil)
+	c.dialer = pipeDialer{}
+	dialled := make(chan struct{})
+	go func() {
+		defer close(dialled)
+		for range 5000 {
+			_, err := (&sockets{connector: c}).DialContext(t.Context(), "tcp", "db")
+			assert.NoError(t, err)
+		}
+	}()
+	for done := false; !done; {
+		select {
+		case <-dialled:
+			done = true
+		default:
+		}
+		require.NoError(t, c.Close())
+	}
+	assert.Empty(t, c.open.all())
 }

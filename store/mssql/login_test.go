@@ -114,9 +114,7 @@ func TestRefusedLogins(t *testing.T) {
 				require.NotErrorIs(t, err, store.ErrUnclear)
 				require.NotContains(t, err.Error(), "certificate")
 			}
-			c.connector.mu.Lock()
-			assert.Empty(t, c.connector.open, "all sockets are closed")
-			c.connector.mu.Unlock()
+			assert.Empty(t, c.connector.open.all(), "all sockets are closed")
 			synctest.Wait()
 			assert.Zero(t, sim.Wire.Stats().Open)
 		})

@@ -48,7 +48,8 @@ func (s *sockets) DialContext(ctx context.Context, network, address string) (net
 		s.hello.Lock()
 		one.greeted = sync.OnceFunc(s.hello.Unlock)
 	}
-	one.closed = register(&c.mu, c.open, one)
+	one.closed = func() { c.open.remove(one) }
+	c.open.add(one) // last, because the connector may close it at once
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
