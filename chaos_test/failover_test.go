@@ -9,6 +9,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/chaos_test/check"
 	"github.com/aaravsoft/leasehold/chaos_test/history"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 )
 
 // failovers is the profile of a service whose database fails over frequently.
@@ -69,6 +70,7 @@ var confirmations = []struct {
 }
 
 func TestConfirmations(t *testing.T) {
+	pace.Long(t)
 	for _, v := range confirmations {
 		t.Run(string(v.flaw), func(t *testing.T) {
 			huntFor(t, v.flaw, v.caught, func(seed uint64) (history.History, profile, limits) {

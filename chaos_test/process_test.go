@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -23,6 +22,7 @@ import (
 	"github.com/aaravsoft/leasehold/chaos_test/history"
 	"github.com/aaravsoft/leasehold/internal/sharecount"
 	"github.com/aaravsoft/leasehold/internal/testkit/freeze"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store/sqlite"
 )
@@ -45,7 +45,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	_ = flag.Set("test.parallel", "6") // unless the command line says otherwise: most parallel tests wait
+	pace.Hurry()
 	os.Exit(m.Run())
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/chaos_test/check"
 	"github.com/aaravsoft/leasehold/chaos_test/history"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 )
 
 // variants are deliberate mistakes, each with the checkers that must find it.
@@ -51,6 +52,7 @@ const (
 )
 
 func TestVariants(t *testing.T) {
+	pace.Long(t)
 	t.Run("none", func(t *testing.T) {
 		for seed := range uint64(right) {
 			h, p, l := flawedRun(t, "", 0.1+float64(seed%3), seed)

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"io"
 	"os"
 	"os/exec"
@@ -23,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/sqlite"
 )
@@ -43,7 +43,7 @@ func (m attentive) Run() int {
 			signal.Notify(make(chan os.Signal, 1), sig) // child processes do not inherit a handler
 		}
 	}
-	_ = flag.Set("test.parallel", "6") // unless the command line says otherwise: most tests wait
+	pace.Hurry()
 	return m.M.Run()
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
 	"github.com/aaravsoft/leasehold/store/storetest"
@@ -41,6 +42,9 @@ func TestConformance(t *testing.T) {
 			rounds = 2
 		}
 		t.Run(name, func(t *testing.T) {
+			if coarse {
+				pace.Long(t)
+			}
 			t.Parallel()
 			known := &servers[*mssqlsim.Server]{list: map[store.Store]*mssqlsim.Server{}}
 			app := func(t *testing.T, sim *mssqlsim.Server) store.Store {

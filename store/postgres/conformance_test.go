@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/postgres"
@@ -97,7 +98,9 @@ func conforms(t *testing.T, h storetest.Harness, at func(*testing.T) home) {
 // TestConformance checks the rules twice: with a clock that can be set, and through a pooler that gives each
 // transaction another session.
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	t.Run("stopped clock", func(t *testing.T) {
+		t.Parallel()
 		dsn := pgtest.Shared(t)
 		conforms(t, storetest.Harness{Surveys: true, Rounds: 5, Exact: true}, func(t *testing.T) home { return stopped(t, dsn) })
 
@@ -107,6 +110,8 @@ func TestConformance(t *testing.T) {
 		require.ErrorContains(t, err, "none of the replicas is a standby", "the replica must have answered")
 	})
 	t.Run("PGS-02 PgBouncer", func(t *testing.T) {
+		pace.Long(t)
+		t.Parallel()
 		if testing.Short() {
 			t.Skip("for the store's code it is a server like any other")
 		}

@@ -9,6 +9,7 @@ import (
 )
 
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	storetest.Run(t, storetest.Harness{
 		Surveys: true,
 		Open:    func(t *testing.T) store.Store { return openStore(t, newPath(t), systemClock()) },
@@ -21,6 +22,7 @@ func TestConformance(t *testing.T) {
 
 // TestConformanceOfTheWallClock is for machines without a boot id, where users can change the store's clock.
 func TestConformanceOfTheWallClock(t *testing.T) {
+	t.Parallel()
 	clocks := make(map[store.Store]*fakeClock)
 	storetest.Run(t, storetest.Harness{
 		Surveys: true,

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
 	"github.com/aaravsoft/leasehold/store/storetest"
@@ -23,6 +24,7 @@ const flawVariable = "LEASEHOLD_STORETEST_FLAW"
 
 // TestSuiteCatchesFlaws checks the suite: each flaw must make it fail, and for the right reason.
 func TestSuiteCatchesFlaws(t *testing.T) {
+	pace.Long(t)
 	for _, f := range flaws() {
 		t.Run(f.name, func(t *testing.T) {
 			t.Parallel()

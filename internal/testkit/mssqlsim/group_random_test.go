@@ -12,11 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 )
 
 // TestGroupConverges calls the group's methods in random order under load, then repairs the group. In the end all nodes
 // must have the same content.
 func TestGroupConverges(t *testing.T) {
+	pace.Long(t)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // no secrets here

@@ -12,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 )
 
 func ask(t *testing.T, s *Server, statement string) string {
@@ -31,6 +33,7 @@ func eventually(t *testing.T, s *Server, statement, want string) {
 }
 
 func TestReplication(t *testing.T) {
+	pace.Long(t)
 	a := Start(t)
 	b := a.Standby(t, "b", "")
 	ask(t, a, "CREATE TABLE t AS SELECT 'shared' AS word")

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 )
 
 const (
@@ -101,6 +102,7 @@ func TestHangReading(t *testing.T) {
 
 // TestHangReadingRows needs real time: database/sql waits for a mutex meanwhile, which stops the time of a bubble.
 func TestHangReadingRows(t *testing.T) {
+	pace.Long(t)
 	t.Parallel()
 	s, _ := start(t, tds.Options{})
 	db := single(t, s)

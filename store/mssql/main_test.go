@@ -1,0 +1,12 @@
+package mssql_test
+
+import (
+	"testing"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
+)
+
+func TestMain(m *testing.M) {
+	pace.Hurry()
+	m.Run()
+}
