@@ -45,7 +45,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	pace.Hurry()
+	pace.Overlap()
 	os.Exit(m.Run())
 }
 

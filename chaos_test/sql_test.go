@@ -3,6 +3,7 @@ package chaos
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/aaravsoft/leasehold/chaos_test/history"
 	"github.com/aaravsoft/leasehold/internal/sharecount"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 )
 
 // place is a topology in real time.
@@ -21,13 +23,14 @@ type place struct {
 	open  func(t *testing.T, p profile, seed uint64) topology
 	quiet time.Duration // the average time between two faults; zero: the default
 	burst int           // see profile
+	long  bool          // only in a full run: see package pace
 }
 
 var onSQL = []place{
 	{name: "one server", burst: 12, open: func(t *testing.T, p profile, _ uint64) topology { return newSQLServer(t, p.clients) }},
-	{name: "REP-03 synchronous group, confirmed", burst: 12, open: sqlGroupOf(mssqlsim.Synchronous, byOwner)},
+	{name: "REP-03 synchronous group, confirmed", long: true, burst: 12, open: sqlGroupOf(mssqlsim.Synchronous, byOwner)},
 	{name: "REP-03 asynchronous group, confirmed", burst: 12, open: sqlGroupOf(mssqlsim.Asynchronous, byOwner)},
-	{name: "REP-03 asynchronous group, not confirmed", burst: 12, open: sqlGroupOf(mssqlsim.Asynchronous, unconfirmed)},
+	{name: "REP-03 asynchronous group, not confirmed", long: true, burst: 12, open: sqlGroupOf(mssqlsim.Asynchronous, unconfirmed)},
 }
 
 func sqlGroupOf(mode mssqlsim.Mode, confirmed confirmation) func(t *testing.T, p profile, seed uint64) topology {
@@ -71,6 +74,9 @@ func realTime(t *testing.T, on []place, short, together int) {
 	p, seeds := inRealTime(), *seedsFlag
 	if *durationFlag == 0 {
 		seeds = min(seeds, short)
+	}
+	if !pace.Full() {
+		on = slices.DeleteFunc(slices.Clone(on), func(p place) bool { return p.long })
 	}
 	places := make(chan struct{}, together)
 	runs := make([][]realRun, len(on))

@@ -17,7 +17,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/freeze"
-	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/sqlite"
@@ -36,7 +35,6 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	pace.Hurry()
 	os.Exit(m.Run())
 }
 

@@ -43,7 +43,7 @@ func (m attentive) Run() int {
 			signal.Notify(make(chan os.Signal, 1), sig) // child processes do not inherit a handler
 		}
 	}
-	pace.Hurry()
+	pace.Overlap()
 	return m.M.Run()
 }
 

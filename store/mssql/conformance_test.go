@@ -38,7 +38,7 @@ func TestConformance(t *testing.T) {
 	t.Parallel()
 	for name, coarse := range map[string]bool{"own table": false, "table of the .NET package": true} {
 		rounds := 10
-		if coarse || testing.Short() { // the other table differs in names only
+		if coarse || testing.Short() || !pace.Full() { // the other table differs in names only
 			rounds = 2
 		}
 		t.Run(name, func(t *testing.T) {

@@ -7,6 +7,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	pace.Hurry()
+	pace.Overlap()
 	m.Run()
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store/breaker"
 )
@@ -25,7 +26,7 @@ func TestOutageLoad(t *testing.T) {
 
 func outageLoad(t *testing.T) {
 	processes := 200
-	if testing.Short() {
+	if testing.Short() || !pace.Full() {
 		processes = 30
 	}
 	cfg := mutex.Config{TTL: 3 * time.Second, Drain: time.Millisecond}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -194,7 +195,7 @@ func events() []event {
 // callers.
 func TestEverything(t *testing.T) {
 	depth := 6
-	if testing.Short() {
+	if testing.Short() || !pace.Full() {
 		depth = 5
 	}
 	all := events()
