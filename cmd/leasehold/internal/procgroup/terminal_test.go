@@ -76,7 +76,8 @@ func TestTerminal(t *testing.T) {
 	})
 
 	t.Run("^C reaches only a command in the foreground", func(t *testing.T) {
-		tl := stoppedAtTheTerminal(t, `read x; trap 'exit 3' INT; echo ready; read x`, unix.SIGTTIN)
+		// It waits in a loop: sh postpones the trap of a signal that comes just before a read.
+		tl := stoppedAtTheTerminal(t, `read x; trap 'exit 3' INT; echo ready; while :; do sleep 0.01; done`, unix.SIGTTIN)
 		tl.give()
 		tl.typeIn("\n")
 		tl.lineWith("ready")
