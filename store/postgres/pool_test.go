@@ -32,6 +32,7 @@ func TestConnections(t *testing.T) {
 			c := claim("closed", time.Minute)
 			_, err := s.Acquire(t.Context(), c)
 			require.NoError(t, err)
+			postgres.AwaitSweep(s) // until then its connection is not idle
 			exec(t, dsn, "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE application_name = 'closed'")
 			require.NoError(t, first(s.Release(t.Context(), []store.Claim{c})))
 			exec(t, dsn, "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE application_name = 'closed'")
