@@ -5,6 +5,8 @@ on:
   pull_request:
 permissions:
   contents: read
+env:
+  LEASEHOLD_LONG_TESTS: "1"
 jobs:
   linux:
     runs-on: ubuntu-latest

@@ -4,6 +4,8 @@ on:
     tags: ["v*"]
 permissions:
   contents: write
+env:
+  LEASEHOLD_LONG_TESTS: "1"
 jobs:
   release:
     runs-on: ubuntu-latest
