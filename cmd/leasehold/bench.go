@@ -115,7 +115,8 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 // runTTL returns a --ttl with which run meets the goals, or zero. The margin of run is always a tenth of its TTL.
 func runTTL(advice tune.Advice, goals tune.Goals) time.Duration {
 	ttl := job.TTLLike(advice.Config.TTL)
-	if ttl > 24*time.Hour || ttl/10 < advice.Config.Margin || goals.Takeover > 0 && ttl >= goals.Takeover {
+	takeover := advice.Takeover - advice.Config.TTL + ttl
+	if ttl > 24*time.Hour || ttl/10 < advice.Config.Margin || goals.Takeover > 0 && takeover > goals.Takeover {
 		return 0
 	}
 	return ttl

@@ -46,7 +46,8 @@ func TestBench(t *testing.T) {
 			Max   float64 `json:"max_seconds"`
 		}
 		Recommended struct {
-			TTL float64 `json:"ttl_seconds"`
+			TTL    float64 `json:"ttl_seconds"`
+			RunTTL float64 `json:"run_ttl_seconds"`
 		}
 	}
 	require.NoError(t, json.Unmarshal([]byte(stdout), &out), stdout)
@@ -59,6 +60,7 @@ func TestBench(t *testing.T) {
 	assert.Subset(t, []string{"round trip", "acquire", "renew", "release", "under load", "hand-over", "contention", "timer"}, names,
 		"on a busy machine a lock may change hands too late to be measured")
 	assert.Greater(t, out.Recommended.TTL, 28.0, "locks survive an outage of 10 s")
+	assert.Greater(t, out.Recommended.RunTTL, out.Recommended.TTL)
 	svg, err := os.ReadFile(picture)
 	require.NoError(t, err)
 	assert.NoError(t, xml.Unmarshal(svg, new(struct{})))
@@ -77,6 +79,14 @@ func TestRunTTL(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, want, runTTL(advice, goals), "%+v", goals)
 	}
+
+	t.Run("the takeover includes the time to notice the expiry", func(t *testing.T) {
+		goals := tune.Goals{Takeover: 81 * time.Second}
+		advice, err := tune.Recommend(tune.Measured{Answer: time.Second}, goals)
+		require.NoError(t, err)
+		require.Equal(t, 40*time.Second, advice.Config.TTL, "run needs twice as much")
+		assert.Zero(t, runTTL(advice, goals))
+	})
 }
 
 func TestBenchText(t *testing.T) {
