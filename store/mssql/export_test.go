@@ -34,6 +34,14 @@ func Quiet(s *Store) {
 	b.answered = time.Time{}
 }
 
+// Settle waits until the sweep and the logins of a store have ended. Only then are all its connections idle.
+func Settle(s *Store) {
+	s.sweeper.Wait()
+	if own, ok := s.pool.sessions.(*ownSessions); ok {
+		own.openers.Wait()
+	}
+}
+
 // OpenPool is sql.OpenDB with the connections of OpenConnector.
 func OpenPool(c *mssqldb.Connector) *sql.DB {
 	db := connect(c, 0).db

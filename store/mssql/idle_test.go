@@ -23,11 +23,18 @@ func TestIdle(t *testing.T) {
 	require.NoError(t, err)
 	defer st.Close()
 	require.NoError(t, st.EnsureSchema(t.Context()))
-	holder, err := mssql.Open(sim.DSN(), mssql.Config{}) // it acquires, because that also starts a sweep on another connection
+	holder, err := mssql.Open(sim.DSN(), mssql.Config{})
 	require.NoError(t, err)
 	defer holder.Close()
-	use := func(t *testing.T, st store.Store, closeIdle func()) {
+	use := func(t *testing.T, st *mssql.Store, timePasses func()) {
 		t.Helper()
+		closeIdle := func() {
+			// The server cannot tell an idle connection from one whose first request is on its way.
+			mssql.Settle(holder)
+			mssql.Settle(st)
+			require.Positive(t, sim.Wire.CloseIdle(tds.Match{}, tds.FIN))
+			timePasses()
+		}
 		for range 3 {
 			c := claim(t.Name(), time.Hour)
 			grant(t, holder, c)
@@ -40,7 +47,7 @@ func TestIdle(t *testing.T) {
 		}
 	}
 	t.Run("CON-04 its own pool", func(t *testing.T) {
-		use(t, st, func() { sim.Wire.CloseIdle(tds.Match{}, tds.FIN) })
+		use(t, st, func() {})
 	})
 	t.Run("CON-04 the application's pool", func(t *testing.T) {
 		db, err := sql.Open("sqlserver", sim.DSN())
@@ -49,9 +56,6 @@ func TestIdle(t *testing.T) {
 		st, err := mssql.New(db, mssql.Config{})
 		require.NoError(t, err)
 		defer st.Close()
-		use(t, st, func() {
-			sim.Wire.CloseIdle(tds.Match{}, tds.FIN)
-			mssql.Quiet(st)
-		})
+		use(t, st, func() { mssql.Quiet(st) })
 	})
 }
