@@ -52,6 +52,20 @@ func TestFailover(t *testing.T) {
 		assert.False(t, f.Problem)
 	})
 
+	t.Run("Diagnose warns of a synchronous standby only if commits do not wait for it", func(t *testing.T) {
+		require.NoError(t, a.Set("synchronous_standby_names", "b"))
+		defer func() { require.NoError(t, a.Set("synchronous_standby_names", "")) }()
+		require.Eventually(t, func() bool {
+			state, err := a.Ask(t.Context(), "SELECT sync_state FROM pg_stat_replication")
+			return err == nil && state == "sync"
+		}, time.Minute, 10*time.Millisecond)
+		for _, f := range plain.Diagnose(t.Context()) {
+			assert.NotContains(t, f.Remedy, "--replica")
+		}
+		local := open(t, a.DSN("synchronous_commit=local"), postgres.Config{})
+		assert.Contains(t, finding(t, local, "replicas").Remedy, "--replica")
+	})
+
 	t.Run("ERR-08 settings for the primary do not keep a standby from confirming", func(t *testing.T) {
 		for _, setting := range []string{"target_session_attrs=read-write", "default_transaction_isolation=serializable"} {
 			s := open(t, a.DSN(), postgres.Config{Replicas: []string{a.DSN(setting), b.DSN(setting)}})
