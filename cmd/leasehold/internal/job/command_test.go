@@ -117,6 +117,15 @@ func TestInterrupt(t *testing.T) {
 	})
 }
 
+// survives checks that a job is not stopped by an outage that begins at the worst moment: with a renewal.
+func (r *rig) survives(outage time.Duration, fault faultstore.Fault) {
+	fault.Before = sync.OnceFunc(func() { time.AfterFunc(outage, r.faults.Clear) })
+	r.faults.Add(fault)
+	defer r.faults.Free()
+	require.NoError(r.t, r.runWith(&fakeProcess{runs: 2 * r.TTL}))
+	assert.Contains(r.t, r.said.String(), "could not be renewed")
+}
+
 func TestRecommendedTTL(t *testing.T) {
 	for name, fault := range map[string]faultstore.Fault{
 		"refuses":   {Ops: faultstore.Renew, Fail: &store.UnavailableError{Op: "renew"}},
@@ -127,13 +136,19 @@ func TestRecommendedTTL(t *testing.T) {
 				advice, err := tune.Recommend(tune.Measured{}, tune.Goals{Outage: outage})
 				require.NoError(t, err)
 				r.TTL = TTLLike(advice.Config.TTL)
-				fault.Before = sync.OnceFunc(func() { time.AfterFunc(outage, r.faults.Clear) }) // the worst moment: at a renewal
-				r.faults.Add(fault)
-				defer r.faults.Free()
-				require.NoError(t, r.runWith(&fakeProcess{runs: 2 * r.TTL}))
-				assert.Contains(t, r.said.String(), "could not be renewed")
+				r.survives(outage, fault)
 			})
 		}
+	}
+}
+
+// TestOutagesThatAJobSurvives checks the times for the default TTL in docs/failover.md.
+func TestOutagesThatAJobSurvives(t *testing.T) {
+	for outage, fault := range map[time.Duration]faultstore.Fault{
+		6500 * time.Millisecond: {Ops: faultstore.Renew, Fail: &store.UnavailableError{Op: "renew"}},
+		5 * time.Second:         {Ops: faultstore.Renew, HangBefore: true},
+	} {
+		withRig(t, outage.String(), func(t *testing.T, r *rig) { r.survives(outage, fault) })
 	}
 }
 
