@@ -1,6 +1,8 @@
 package display
 
 import (
+	"slices"
+	"sort"
 	"strings"
 	"unicode/utf8"
 
@@ -24,30 +26,72 @@ func cutEnds(texts []string, width int) {
 	}
 }
 
-// cutMiddles applies cutMiddle to a column. If different texts would look the same, it shows where they begin to differ.
+// cutMiddles applies cutMiddle to a column. If different texts would look the same, it keeps the places where they differ.
 func cutMiddles(texts []string, width int) {
-	alike := map[string][]int{}
+	cut := func(text string) string { return cutMiddle(text, width) }
+	different := slices.Compact(slices.Sorted(slices.Values(texts)))
+	looks := map[string]bool{}
+	for _, text := range different {
+		looks[cut(text)] = true
+	}
+	if len(looks) < len(different) {
+		forks := forksOf(different)
+		cut = func(text string) string { return cutAround(text, width, forks) }
+	}
 	for i, text := range texts {
-		if short := cutMiddle(text, width); short != text {
-			alike[short] = append(alike[short], i)
-		}
+		texts[i] = cut(text)
 	}
-	for short, rows := range alike {
-		common := texts[rows[0]]
-		for _, i := range rows {
-			for !strings.HasPrefix(texts[i], common) {
-				common = head(common, widthOf(common)-1)
+}
+
+// forksOf returns the beginnings after which two of the sorted texts go on differently.
+func forksOf(sorted []string) map[string]bool {
+	forks := map[string]bool{}
+	for i := 1; i < len(sorted); i++ {
+		common := sorted[i-1]
+		for !strings.HasPrefix(sorted[i], common) {
+			common = common[:len(common)-1]
+		}
+		forks[common] = true
+	}
+	return forks
+}
+
+// cutAround keeps the character after each fork. It adds as much as fits around these, and at both ends.
+func cutAround(text string, width int, forks map[string]bool) string {
+	if widthOf(text) <= width {
+		return text
+	}
+	var chars []string
+	marks := []int{-1}
+	for g := uniseg.NewGraphemes(text); g.Next(); {
+		for at, end := g.Positions(); at < end; at++ { // a fork can lie inside a character
+			if forks[text[:at]] {
+				marks = append(marks, len(chars))
 			}
 		}
-		begin := cutMiddle(common, width/2)
-		for _, i := range rows {
-			if rest := texts[i][len(common):]; rest != "" {
-				texts[i] = begin + cutMiddle(rest, width-widthOf(begin))
-			} else {
-				texts[i] = short
-			}
-		}
+		chars = append(chars, g.Str())
 	}
+	marks = append(marks, len(chars))
+	tooWide := sort.Search(width, func(reach int) bool { return widthOf(keepNear(chars, marks, reach)) > width })
+	if tooWide == 0 {
+		return cutMiddle(text, width)
+	}
+	return keepNear(chars, marks, tooWide-1)
+}
+
+// keepNear joins the characters within reach of a mark, with an ellipsis for each gap. The marks are sorted.
+func keepNear(chars []string, marks []int, reach int) string {
+	var kept strings.Builder
+	next := 0
+	for _, mark := range marks {
+		from, to := max(mark-reach, next), min(mark+reach+1, len(chars))
+		if from > next {
+			kept.WriteString(ellipsis)
+		}
+		kept.WriteString(strings.Join(chars[from:to], ""))
+		next = to
+	}
+	return kept.String()
 }
 
 // cutEnd keeps the beginning of a text.

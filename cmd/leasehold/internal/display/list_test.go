@@ -30,6 +30,31 @@ func TestListTellsNamesApartIn80Columns(t *testing.T) {
 	}
 }
 
+func TestListTellsNamesApartThatDifferInSeveralPlaces(t *testing.T) {
+	for pattern, parts := range map[string][]string{
+		"production/billing/%s/invoice-export/shard-%d/nightly-reconciliation":            {"acme", "globex", "initech"},
+		"production/billing-service/%s-%d/nightly-invoice-reconciliation":                 {"ap-northeast", "ap-southeast", "eu-west"},
+		strings.Repeat("日本語", 6) + "%s" + strings.Repeat("/夜間", 9) + "%d/バッチ/バッチ/バッチ/バッチ": {"é", "e\u0301", "e\u0300"},
+	} {
+		for width := 64; width <= 120; width++ {
+			var out strings.Builder
+			list := NewList(&out, Short, width)
+			for i := range 12 {
+				l := at(start, "billing-7d9f8b6c5d-x2x4z:1", 0, 0)
+				l.Name, l.Metadata = fmt.Sprintf(pattern, parts[i/4], i%4), "build 123456"
+				require.NoError(t, list.Add(l))
+			}
+			require.NoError(t, list.Flush())
+			lines := strings.Split(out.String(), "\n")[1:13]
+			for _, line := range lines {
+				require.LessOrEqual(t, widthOf(line), width)
+			}
+			slices.Sort(lines)
+			require.Len(t, slices.Compact(lines), 12, out.String())
+		}
+	}
+}
+
 func TestListPrintsRowsAsTheyCome(t *testing.T) {
 	for format, headings := range map[Format]int{Short: 1, Wide: 1, JSONLines: 0} {
 		var out strings.Builder
