@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -80,7 +81,11 @@ func (a *app) newRoot() *cobra.Command {
 			if len(args) == 0 {
 				return nil
 			}
-			if like := cmd.SuggestionsFor(args[0]); len(like) > 0 {
+			like := cmd.SuggestionsFor(args[0])
+			if args[0] == "version" {
+				like = []string{"--version"}
+			}
+			if len(like) > 0 {
 				return usagef("there is no command %q: did you mean %s?", args[0], strings.Join(like, " or "))
 			}
 			return usagef("there is no command %q", args[0])
@@ -92,7 +97,7 @@ func (a *app) newRoot() *cobra.Command {
 		},
 	}
 	root.SuggestionsMinimumDistance = 2
-	root.SetFlagErrorFunc(explainFlag)
+	root.SetFlagErrorFunc(a.explainFlag)
 	root.SetIn(a.stdin)
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)
@@ -121,7 +126,12 @@ func (a *app) newRoot() *cobra.Command {
 }
 
 // explainFlag explains wrong flags better than the parser, mainly to users of similar tools.
-func explainFlag(cmd *cobra.Command, err error) error {
+func (a *app) explainFlag(cmd *cobra.Command, err error) error {
+	before := cmd.Flags().Args()
+	if cmd.Name() == "run" && len(before) > 1 && !slices.Contains(a.args, "--") { // the flag belongs to the command
+		_, _, err = splitArgs(before, -1)
+		return err
+	}
 	var short string // the text after a single dash
 	if wrong, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		if wrong.GetFlag().Value.Type() == "bool" {
@@ -142,7 +152,9 @@ func explainFlag(cmd *cobra.Command, err error) error {
 		return usagef("write --%s with two dashes", long)
 	case long == "c" && cmd.Name() == "run":
 		return usagef("there is no -c: leasehold run NAME -- sh -c 'SHELL COMMAND'")
-	case isUnknown && long != "":
+	case long == "v" && !cmd.HasParent():
+		return usagef("there is no flag -v: did you mean --version?")
+	case isUnknown && long != "" && cmd.HasParent() && len(before) == 0:
 		return usagef("there is no flag -%s; put a -- before a NAME that begins with a dash", long)
 	}
 	return err
