@@ -39,10 +39,10 @@ func (a *app) newList() *cobra.Command {
 how long, and when they expire if they are not renewed. An expired lock is free;
 it is listed until it is taken again or cleaned up.
 
-In a terminal, long texts are cut to its width, the name last. There --watch
-uses the whole screen and follows the first 10,000 locks; q leaves it. Elsewhere
---watch prints the list and then each change, or with --json the list every
-second.`,
+In a terminal, long notes and holders are cut to fit, and then long names. There
+--watch uses the whole screen and follows the first 10,000 locks; q leaves it.
+Elsewhere --watch prints the list and then each change, or with --json the list
+every second.`,
 		Example: `  leasehold list
   leasehold list invoices/ --watch
   leasehold list --json | jq -r 'select(.expired | not) | .name'`,

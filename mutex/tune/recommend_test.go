@@ -39,7 +39,7 @@ func ExampleRecommend() {
 // TestEveryAdviceCanBeUsed tries thousands of stores and goals. If the goals contradict each other, those that the
 // error suggests must work.
 func TestEveryAdviceCanBeUsed(t *testing.T) {
-	offer := regexp.MustCompile(`block the others for (\S+) after a crash[^;]*(?:; an outage of (\S+) is possible)?$`)
+	offer := regexp.MustCompile(`block the others for (\S+) after a crash[^;]*(?:; allow that, or ask for an outage of at most (\S+))?$`)
 	rng := rand.New(rand.NewPCG(3, 4))
 	upTo := func(d time.Duration) time.Duration { return time.Duration(rng.Float64() * rng.Float64() * float64(d)) }
 	offers := 0

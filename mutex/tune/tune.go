@@ -162,7 +162,7 @@ func contradiction(m Measured, g Goals) error {
 	err := fmt.Errorf("%w goals: a lock that survives %v without an answer from this store can block the others for %v after a crash, not only for %v",
 		store.ErrInvalid, text(g.Outage), longer.Takeover, text(g.Takeover))
 	if _, ok := solve(m, shorter); ok {
-		err = fmt.Errorf("%w; an outage of %v is possible", err, shorter.Outage)
+		err = fmt.Errorf("%w; allow that, or ask for an outage of at most %v", err, shorter.Outage)
 	}
 	return err
 }

@@ -54,7 +54,7 @@ func (r Report) toPaste() string {
 	}
 	text := code + "}"
 	if r.RunTTL > 0 {
-		text = fmt.Sprintf("leasehold run --ttl %v … # run needs more; a crash blocks others this long\n", r.RunTTL) + text
+		text = fmt.Sprintf("leasehold run --ttl %v … # longer, since its command needs time to stop\n", r.RunTTL) + text
 	} else {
 		text = "// Only for the library: with this TTL, leasehold run may miss these goals.\n" + text
 	}
