@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/chaos_test/check"
@@ -64,7 +63,7 @@ func onBoot(start time.Duration) func() time.Duration {
 	return func() time.Duration { return sinceBoot() - start }
 }
 
-// child uses locks until the run is over.
+// child reads the start of the run from its input, and uses locks until the input ends.
 func child(name, dir string) error {
 	st, err := sqlite.Open(filepath.Join(dir, "locks.db"))
 	if err != nil {
@@ -76,21 +75,22 @@ func child(name, dir string) error {
 		return err
 	}
 	defer sink.Close()
-	_, _ = io.Copy(io.Discard, os.Stdin) // it ends when the run begins
-	start, err := os.ReadFile(filepath.Join(dir, "start"))
-	if err != nil {
+	var start time.Duration
+	if err := binary.Read(os.Stdin, binary.BigEndian, &start); err != nil {
 		return err
 	}
-	now := onBoot(time.Duration(binary.BigEndian.Uint64(start)))
 	p := processes(name)
-	r := &run{profile: p, rec: history.NewRecorder(now, sink), resource: fileResource{dir}}
+	r := &run{profile: p, rec: history.NewRecorder(onBoot(start), sink), resource: fileResource{dir}}
 	c, err := history.NewClient(r.rec, name, st, p.open)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), p.duration-now())
-	defer cancel()
+	ctx, end := context.WithCancel(context.Background())
 	var all sync.WaitGroup
+	all.Go(func() {
+		defer end()
+		_, _ = io.Copy(io.Discard, os.Stdin)
+	})
 	all.Go(func() { r.rec.Pulse(ctx, name) })
 	for w := range p.workers {
 		all.Go(func() { r.work(ctx, 0, c, rand.New(rand.NewPCG(uint64(os.Getpid()), uint64(w)))) })
@@ -98,9 +98,9 @@ func child(name, dir string) error {
 	r.bursts(ctx, c, rand.New(rand.NewPCG(uint64(os.Getpid()), 99)))
 	all.Wait()
 	fmt.Println(sharecount.SQLite.Grants.Load(), sharecount.SQLite.Releases.Load())
-	ctx, cancel = context.WithTimeout(context.Background(), 10*time.Second)
+	closing, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	if err := c.Close(ctx); ctx.Err() != nil {
+	if err := c.Close(closing); closing.Err() != nil {
 		return err
 	}
 	return r.rec.Err()
@@ -135,25 +135,58 @@ type herd struct {
 	t     *testing.T
 	dir   string
 	rec   *history.Recorder
-	procs map[string]*exec.Cmd
-	gate  *os.File // their input
+	start time.Duration // of the run, on the boot clock
+	procs map[string]process
 	born  int
 }
 
-func (h *herd) spawn() {
+type process struct {
+	*exec.Cmd
+	input io.WriteCloser
+}
+
+// spawn starts a process, which then waits for begin.
+func (h *herd) spawn() process {
 	name := fmt.Sprintf("p%d", h.born)
 	h.born++
 	self, err := os.Executable()
 	require.NoError(h.t, err)
 	cmd := exec.Command(self, h.dir)
 	cmd.Env = append(os.Environ(), roleVar+"="+name)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = h.gate, new(bytes.Buffer), os.Stderr
+	cmd.Stdout, cmd.Stderr = new(bytes.Buffer), os.Stderr
+	input, err := cmd.StdinPipe()
+	require.NoError(h.t, err)
 	require.NoError(h.t, cmd.Start())
-	h.procs[name] = cmd
+	h.procs[name] = process{cmd, input}
 	h.t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
+	return h.procs[name]
+}
+
+func (h *herd) begin(p process) {
+	require.NoError(h.t, binary.Write(p.input, binary.BigEndian, h.start))
+}
+
+// strike stops and kills holders in turn, at least until the given time. It goes on until a row was taken over, since
+// a fault can miss: on a busy machine the holder may unlock first.
+func (h *herd) strike(st *sqlite.Store, until time.Duration) {
+	now := onBoot(h.start)
+	for n := 0; now() < until || n < 2 || check.Branches(h.record())["a row was taken over at its expiry"] == 0; {
+		require.Less(h.t, now(), 2*time.Minute, "another process must take over from a stopped or killed one")
+		time.Sleep(500 * time.Millisecond)
+		row, err := st.Get(h.t.Context(), "lock-0")
+		victim, _, _ := strings.Cut(row.Owner, "/")
+		if _, lives := h.procs[victim]; err != nil || !lives {
+			continue
+		}
+		if n++; n%2 == 0 {
+			h.kill(victim)
+		} else {
+			h.stop(victim, 1500*time.Millisecond)
+		}
+	}
 }
 
 // stop freezes a process for a while.
@@ -175,7 +208,7 @@ func (h *herd) kill(name string) {
 	_ = cmd.Wait() // "signal: killed"
 	h.rec.Add(history.Event{Kind: history.Fault, Client: name, ID: h.rec.NextID(), Detail: history.Killed})
 	delete(h.procs, name)
-	h.spawn()
+	h.begin(h.spawn())
 }
 
 // pauses returns the times in which processes ran no code, including the time until their guards notice it.
@@ -208,10 +241,7 @@ func TestProcesses(t *testing.T) {
 		st, err := sqlite.Open(filepath.Join(dir, "locks.db"))
 		require.NoError(t, err)
 		defer st.Close()
-		gate, begin, err := os.Pipe()
-		require.NoError(t, err)
-		defer gate.Close()
-		h := &herd{t: t, dir: dir, gate: gate, procs: map[string]*exec.Cmd{}}
+		h := &herd{t: t, dir: dir, procs: map[string]process{}}
 		for range 3 {
 			h.spawn()
 		}
@@ -219,25 +249,17 @@ func TestProcesses(t *testing.T) {
 			records, _ := filepath.Glob(filepath.Join(dir, "*.jsonl"))
 			return len(records) == len(h.procs)
 		}, time.Minute, 10*time.Millisecond)
-		start := sinceBoot()
-		wall := time.Now()
-		now := onBoot(start)
-		require.NoError(t, os.WriteFile(filepath.Join(dir, "start"), binary.BigEndian.AppendUint64(nil, uint64(start)), 0o600))
+		h.start = sinceBoot()
+		wall, now := time.Now(), onBoot(h.start)
 		h.rec = history.NewRecorder(now, nil)
-		require.NoError(t, begin.Close())
+		for _, proc := range h.procs {
+			h.begin(proc)
+		}
 		p := processes(prober)
-		for n, next := 0, 800*time.Millisecond; next < p.duration-2*time.Second; next = now() + 500*time.Millisecond {
-			time.Sleep(next - now())
-			row, err := st.Get(t.Context(), "lock-0")
-			victim, _, _ := strings.Cut(row.Owner, "/")
-			if err != nil || h.procs[victim] == nil {
-				continue
-			}
-			if n++; n%2 == 0 {
-				h.kill(victim)
-			} else {
-				h.stop(victim, 1500*time.Millisecond)
-			}
+		h.strike(st, p.duration-2*time.Second)
+		time.Sleep(p.duration - now()) // the rest of the run has no faults
+		for _, proc := range h.procs {
+			require.NoError(t, proc.input.Close())
 		}
 		var grants, releases int64
 		for name, cmd := range h.procs {
@@ -263,11 +285,7 @@ func TestProcesses(t *testing.T) {
 		odd, undecided := check.Linearizable(record, check.Clock{Skew: 50 * time.Millisecond, Grain: time.Millisecond}, 0, judgeFor)
 		logUndecided(t, undecided)
 		report(t, "go test ./chaos_test -run TestProcesses", record, append(all, odd...))
-
-		n := check.Branches(record)
-		t.Log(check.Count(n))
-		assert.NotZero(t, n["a row was taken over at its expiry"], "another process must take over from a stopped or killed one")
-		assert.Greater(t, h.born, 3, "at least one process was killed and replaced")
+		t.Log(check.Count(check.Branches(record)))
 	})
 }
 
