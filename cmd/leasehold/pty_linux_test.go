@@ -280,6 +280,28 @@ func TestTerminal(t *testing.T) {
 		tt.expectForeground(func(front int) bool { return front == group })
 		tt.write("word\n")
 		tt.expect("got=word")
+		tt.write("echo code=$?\n")
+		tt.expect("code=0")
+	})
+
+	t.Run("the tool does not stop for a command that has wanted the terminal and has ended", func(t *testing.T) {
+		t.Parallel()
+		w := newWorld(t)
+		tt := w.shell()
+		// The subshell hides the stop of the tool from the shell.
+		tt.write("mkfifo go; (leasehold run svc -- sh -c 'echo rea''dy $$; read line <go; read line'; echo code=$?)\n")
+		group := tt.group()
+		tool := parent(t, group)
+		require.NoError(t, unix.Kill(tool, unix.SIGSTOP))
+		eventually(t, "the tool is stopped", func() bool { return processState(strconv.Itoa(tool)) == "T" })
+		require.NoError(t, os.WriteFile(filepath.Join(filepath.Dir(w.path), "go"), []byte("\n"), 0o600))
+		eventually(t, "the command is stopped", func() bool { return w.allStopped(group) })
+		require.NoError(t, unix.Kill(-group, unix.SIGTERM))
+		require.NoError(t, unix.Kill(-group, unix.SIGCONT))
+		eventually(t, "the command has ended", func() bool { return len(living(t, group)) == 0 })
+		require.NoError(t, unix.Kill(tool, unix.SIGCONT))
+		tt.expect("code=143")
+		w.requireEmpty()
 	})
 }
 

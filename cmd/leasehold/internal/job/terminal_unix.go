@@ -3,6 +3,7 @@
 package job
 
 import (
+	"errors"
 	"syscall"
 	"time"
 
@@ -25,18 +26,16 @@ type terminal struct {
 	stoppingSince time.Time
 }
 
-// open reports whether there is a terminal.
-func (t *terminal) open() bool {
-	if t.device == nil {
-		t.device, _ = procgroup.OpenTerminal()
-	}
-	return t.device != nil
-}
-
 // give moves the command to the foreground if the tool is in the foreground.
-func (t *terminal) give() bool {
-	t.given = t.open() && t.device.Give(t.group) == nil
-	return t.given
+func (t *terminal) give() (err error) {
+	if t.device == nil {
+		if t.device, err = procgroup.OpenTerminal(); err != nil {
+			return err
+		}
+	}
+	err = t.device.Give(t.group)
+	t.given = err == nil
+	return err
 }
 
 // takeBack moves the tool to the foreground if the command is in the foreground. Then a script that runs the tool can
@@ -93,14 +92,13 @@ func (c *command) stopped(sig syscall.Signal) {
 		c.stopSelf()
 	case sig == unix.SIGTTIN, sig == unix.SIGTTOU:
 		// The command needs the terminal, but is in the background.
-		if c.terminal.give() {
+		switch err := c.terminal.give(); {
+		case err == nil:
 			_ = c.group.Signal(unix.SIGCONT)
-			return
+		case errors.Is(err, procgroup.ErrBackground):
+			c.stopJob(sig) // so is the whole job: wait for fg
+		default: // there is no terminal, or the command has ended since this report: no fg would come
 		}
-		if c.terminal.device == nil {
-			return
-		}
-		c.stopJob(sig) // the whole job is in the background, so wait for fg
 	case sig == unix.SIGTSTP && c.terminal.given:
 		c.stopJob(sig) // ^Z has reached only the command
 	}
@@ -134,7 +132,7 @@ func (c *command) resume() {
 	}
 	_ = c.sendDeadline()
 	if c.terminal.given {
-		c.terminal.give() // does nothing if the job continues in the background
+		_ = c.terminal.give() // does nothing if the job continues in the background
 	}
 	_ = c.group.Signal(unix.SIGCONT)
 }

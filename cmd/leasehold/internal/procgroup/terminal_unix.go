@@ -29,7 +29,10 @@ func OpenTerminal() (*Terminal, error) {
 // Close closes the file. The terminal stays the controlling one.
 func (t *Terminal) Close() error { return t.tty.Close() }
 
-// Give moves the command's process group to the foreground, unless another job is there. The caller sends SIGCONT
+// ErrBackground says that another job is in the terminal's foreground.
+var ErrBackground = errors.New("the job is in the background")
+
+// Give moves the command's process group to the foreground, or returns [ErrBackground]. The caller sends SIGCONT
 // afterwards.
 func (t *Terminal) Give(g *Group) error {
 	return g.unlessGone(func() error {
@@ -39,7 +42,7 @@ func (t *Terminal) Give(g *Group) error {
 		}
 		// The command may be there already: the report of its stop can arrive after it was continued.
 		if front, err := t.front(); err != nil || front != pgid && front != unix.Getpgrp() {
-			return cmp.Or(err, errors.New("the job is in the background"))
+			return cmp.Or(err, ErrBackground)
 		}
 		return t.put(pgid)
 	})
