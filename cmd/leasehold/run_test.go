@@ -77,7 +77,7 @@ func TestLeftovers(t *testing.T) {
 	t.Run("a child that ignores TERM gets the grace, and the lock is kept", func(t *testing.T) {
 		t.Parallel()
 		w := newWorld(t)
-		tl := w.start("run", "svc", "--grace", "2s", "--ttl", "3s", "--", "stay", "-child", "-deaf", "-exit=3").ready()
+		tl := w.start("run", "svc", "--grace", "3s", "--ttl", "5s", "--", "stay", "-child", "-deaf", "-exit=3").ready()
 		check := w.guarded(tl, "svc")
 		tl.in.Close()
 		assert.Equal(t, 3, tl.wait())
@@ -159,7 +159,7 @@ func TestToolDies(t *testing.T) {
 
 func TestLoss(t *testing.T) {
 	t.Parallel()
-	const ttl, grace = 3 * time.Second, 500 * time.Millisecond
+	const ttl, grace = 8 * time.Second, 2 * time.Second // even on a busy machine, the command gets to run within the grace
 	failures := map[string]func(*testing.T, *world){
 		"the file is locked": func(t *testing.T, w *world) {
 			db, err := sql.Open("sqlite", w.path)
@@ -231,7 +231,7 @@ func TestLoss(t *testing.T) {
 	t.Run("CLI-10 the lock is broken, and the command does not stop", func(t *testing.T) {
 		t.Parallel()
 		w := newWorld(t)
-		tl := w.start("run", "svc", "--ttl", ttl.String(), "--", "stay", "-child", "-deaf").ready()
+		tl := w.start("run", "svc", "--ttl", "5s", "--", "stay", "-child", "-deaf").ready()
 		row, _ := w.row("svc")
 		require.NoError(t, w.command("break", "svc", "--owner", row.Owner).Run())
 		row, _ = w.row("svc")

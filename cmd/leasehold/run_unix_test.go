@@ -43,17 +43,17 @@ func TestSignals(t *testing.T) {
 	t.Run("CLI-03 a command that ignores TERM", func(t *testing.T) {
 		t.Parallel()
 		w := newWorld(t)
-		tl := w.start("run", "svc", "--ttl", "3s", "--grace", "4s", "--", "sh", "-c", deaf).ready()
+		tl := w.start("run", "svc", "--ttl", "5s", "--grace", "6s", "--", "sh", "-c", deaf).ready()
 		check := w.guarded(tl, "svc")
-		tl.signal(unix.SIGTERM)
 		asked := time.Now()
+		tl.signal(unix.SIGTERM)
 		code := tl.wait()
 		took := tl.at.Sub(asked)
 		t.Logf("killed %v after TERM", took)
 		assert.Equal(t, 143, code)
-		assert.GreaterOrEqual(t, took, 4*time.Second)
+		assert.GreaterOrEqual(t, took, 6*time.Second)
 		tl.errs.expect(t, "killed")
-		check() // the TTL is 3 s, so the lock has been renewed
+		check() // the grace is longer than the TTL, so the lock has been renewed
 		w.requireEmpty()
 	})
 
