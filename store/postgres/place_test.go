@@ -12,6 +12,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/postgres"
 )
 
 // TestDecide compares the statement with store.Decide, on random rows and claims.
@@ -19,6 +20,7 @@ func TestDecide(t *testing.T) {
 	t.Parallel()
 	h := stopped(t, pgtest.Shared(t))
 	s := ready(t, h.dsn, h.cfg)
+	postgres.Calm(s) // a sweep would delete the expired rows
 	conn, err := pgx.Connect(t.Context(), h.dsn)
 	require.NoError(t, err)
 	defer conn.Close(t.Context())
