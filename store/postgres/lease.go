@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/again"
 )
 
 // Acquire implements [store.Store]. Concurrent calls share a statement. A claim needs one of its own only to wait for a
@@ -114,11 +115,11 @@ func (a *attempt) refusal(c store.Claim) *store.HeldError {
 	switch {
 	case !c.Waits || a.next:
 	case refusal.Done():
-		refusal.Again = min(a.lease.Left, time.Second)
+		refusal.Again = min(a.lease.Left, again.Longest)
 	case a.again != nil:
 		refusal.Again = a.again.Sub(a.now)
 	default:
-		refusal.Again = 100 * time.Millisecond // see missedPlace
+		refusal.Again = again.Shortest // see missedPlace
 	}
 	return refusal
 }

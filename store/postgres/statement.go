@@ -1,9 +1,11 @@
 package postgres
 
 import (
+	"strconv"
 	"strings"
 
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/again"
 )
 
 // Every statement takes one round trip and one transaction. These rules hold for all of them:
@@ -164,7 +166,8 @@ var fragments = strings.NewReplacer(
 	"{durable}", durable,
 	"{columns}", columns, "{columns of l}", "l."+strings.ReplaceAll(columns, ", ", ", l."),
 	"{columns of excluded}", "excluded."+strings.ReplaceAll(columns, ", ", ", excluded."),
-	"{pause}", "interval '100 ms'",
+	"{shortest pause}", interval(again.Shortest), "{longest pause}", interval(again.Longest),
+	"{pause limit}", interval(again.Limit), "{steps}", strconv.Itoa(again.Steps),
 	"{done}", literal(store.Finished+"/"),
 	"{places}", literal(placePrefix),
 	"{place ttl}", interval(store.PlaceTTL), "{place renew}", interval(store.PlaceRenew),

@@ -55,9 +55,9 @@ const acquireSQL = `WITH seen AS MATERIALIZED (
 		OR (p.name, p.owner) IN (SELECT place, owner FROM refused WHERE state = 'held')
 	RETURNING p.name, p.owner
 ), later AS (
-	UPDATE {table} AS p SET renewed = least(greatest(c.now + s.pause, p.renewed + s.pause / 7), c.now + interval '15 s')
+	UPDATE {table} AS p SET renewed = least(greatest(c.now + s.pause, p.renewed + s.pause / {steps}), c.now + {pause limit})
 	FROM refused AS c,
-		LATERAL (SELECT CASE c.state WHEN 'held' THEN greatest(least((c.now - c.acquired) * 3 / 4, interval '1 s'), {pause}) ELSE {pause} END AS pause) AS s
+		LATERAL (SELECT greatest(CASE c.state WHEN 'held' THEN least((c.now - c.acquired) * 3 / 4, {longest pause}) END, {shortest pause}) AS pause) AS s
 	WHERE p.name = ANY (ARRAY[c.place]) AND c.place NOT IN (SELECT name FROM next)
 	RETURNING c.*, false AS first, p.renewed AS again
 ), refusals AS MATERIALIZED (
