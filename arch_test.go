@@ -73,7 +73,7 @@ var mayImport = map[string][]string{
 	"store/mssql":            append([]string{"store/internal/sqlpool", "store/internal/watch"}, serverStore...),
 	"store/mysql":            append([]string{"store/internal/sqlpool", "store/internal/watch", "internal/dsn/mysqldsn"}, serverStore...),
 	"store/postgres":         append([]string{"internal/secret/pgpass"}, serverStore...),
-	"store/sqlite":           {"store", "store/internal/flush", "store/internal/inspect", "store/internal/share", "internal/dsn", "internal/sharecount"},
+	"store/sqlite":           {"store", "store/internal/flush", "store/internal/inspect", "store/internal/share", "internal/dsn"},
 	"store/storetest":        {"store"},
 	"store/internal/again":   {},
 	"store/internal/dial":    {},
@@ -99,7 +99,6 @@ var mayImport = map[string][]string{
 	"internal/secret":        {"store"},
 	"internal/secret/pgpass": {"internal/secret"},
 	"internal/servererr":     {"store"},
-	"internal/sharecount":    {},
 	"internal/stores":        {"store", "store/mssql", "store/mysql", "store/postgres", "store/sqlite", "internal/dsn", "internal/secret", "internal/secret/pgpass"},
 	"internal/tenure":        {"store", "internal/call", "internal/clock", "internal/errwrap"},
 
@@ -111,7 +110,7 @@ var mayImport = map[string][]string{
 
 var serverStore = []string{
 	"store", "store/internal/again", "store/internal/dial", "store/internal/flush", "store/internal/server", "store/internal/inspect", "store/internal/share", "store/internal/sweep",
-	"internal/dsn", "internal/secret", "internal/servererr", "internal/sharecount",
+	"internal/dsn", "internal/secret", "internal/servererr",
 }
 
 // forTests are the folders that no product code imports.

@@ -17,7 +17,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/chaos_test/check"
-	"github.com/aaravsoft/leasehold/internal/sharecount"
 	"github.com/aaravsoft/leasehold/internal/testkit/mysqltest"
 	"github.com/aaravsoft/leasehold/internal/testkit/proxy"
 	"github.com/aaravsoft/leasehold/store"
@@ -31,7 +30,6 @@ var onMySQL = []place{
 
 func TestMySQL(t *testing.T) {
 	t.Parallel() // with the other tests in real time
-	expectShared(t, &sharecount.MySQL)
 	realTime(t, onMySQL, 1, 4)
 }
 

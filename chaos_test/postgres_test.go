@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/chaos_test/check"
-	"github.com/aaravsoft/leasehold/internal/sharecount"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/internal/testkit/proxy"
 	"github.com/aaravsoft/leasehold/store"
@@ -31,7 +30,6 @@ var onPostgres = []place{
 
 func TestPostgres(t *testing.T) {
 	t.Parallel() // with the other tests in real time
-	expectShared(t, &sharecount.Postgres)
 	realTime(t, onPostgres, 1, 4)
 }
 

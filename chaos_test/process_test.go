@@ -19,7 +19,6 @@ import (
 
 	"github.com/aaravsoft/leasehold/chaos_test/check"
 	"github.com/aaravsoft/leasehold/chaos_test/history"
-	"github.com/aaravsoft/leasehold/internal/sharecount"
 	"github.com/aaravsoft/leasehold/internal/testkit/freeze"
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
@@ -97,7 +96,6 @@ func child(name, dir string) error {
 	}
 	r.bursts(ctx, c, rand.New(rand.NewPCG(uint64(os.Getpid()), 99)))
 	all.Wait()
-	fmt.Println(sharecount.SQLite.Grants.Load(), sharecount.SQLite.Releases.Load())
 	closing, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	if err := c.Close(closing); closing.Err() != nil {
@@ -153,7 +151,7 @@ func (h *herd) spawn() process {
 	require.NoError(h.t, err)
 	cmd := exec.Command(self, h.dir)
 	cmd.Env = append(os.Environ(), roleVar+"="+name)
-	cmd.Stdout, cmd.Stderr = new(bytes.Buffer), os.Stderr
+	cmd.Stderr = os.Stderr
 	input, err := cmd.StdinPipe()
 	require.NoError(h.t, err)
 	require.NoError(h.t, cmd.Start())
@@ -261,19 +259,14 @@ func TestProcesses(t *testing.T) {
 		for _, proc := range h.procs {
 			require.NoError(t, proc.input.Close())
 		}
-		var grants, releases int64
 		for name, cmd := range h.procs {
 			require.NoError(t, cmd.Wait(), name)
-			var g, r int64
-			_, err := fmt.Fscan(cmd.Stdout.(*bytes.Buffer), &g, &r)
-			require.NoError(t, err)
-			grants, releases = grants+g, releases+r
 		}
-		requireShared(t, grants, releases)
 		r := &run{profile: p, rec: h.rec}
 		require.NoError(t, r.probe(context.Background(), st))
 		record := h.record()
 		record.Start = wall
+		requireCrowds(t, record)
 
 		all := check.Overlaps(record, 0, pauses(record)...)
 		all = append(all, check.TokensGrow(record)...)

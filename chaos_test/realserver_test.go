@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/chaos_test/check"
-	"github.com/aaravsoft/leasehold/internal/sharecount"
 	"github.com/aaravsoft/leasehold/internal/testkit/proxy"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
@@ -32,7 +31,6 @@ func TestRealServer(t *testing.T) {
 	if dsn == "" {
 		t.Skip("no real server: " + dsnVar + " is not set")
 	}
-	expectShared(t, &sharecount.SQLServer)
 	seeds := *seedsFlag
 	if *durationFlag == 0 {
 		seeds = 1
@@ -47,6 +45,7 @@ func TestRealServer(t *testing.T) {
 		}
 		h, err := drive(p, seed, s)
 		judgeAll(t, t.Name(), p, []realRun{{topology: s, seed: seed, history: h, err: err}})
+		requireCrowds(t, h)
 	}
 	t.Run("faults of the server", func(t *testing.T) {
 		var names []string

@@ -12,7 +12,6 @@ import (
 
 	"github.com/aaravsoft/leasehold/chaos_test/check"
 	"github.com/aaravsoft/leasehold/chaos_test/history"
-	"github.com/aaravsoft/leasehold/internal/sharecount"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 )
@@ -50,23 +49,44 @@ type realRun struct {
 
 func TestSQL(t *testing.T) {
 	t.Parallel() // with the processes, because both mostly wait
-	expectShared(t, &sharecount.SQLServer)
 	realTime(t, onSQL, 2, 8)
 }
 
-// expectShared checks at the end of the test that grants and releases have shared statements.
-func expectShared(t *testing.T, calls *sharecount.Calls) {
-	grants, releases := calls.Grants.Load(), calls.Releases.Load()
-	t.Cleanup(func() {
-		if !t.Skipped() {
-			requireShared(t, calls.Grants.Load()-grants, calls.Releases.Load()-releases)
+// requireCrowds checks that the runs have made grants and releases share statements. A store sends two statements of one
+// kind at a time. So of four calls that are in it at once, two wait, and go together: the tests of each store count that.
+func requireCrowds(t *testing.T, runs ...history.History) {
+	for _, op := range []string{history.Acquire, history.Release} {
+		most := 0
+		for _, h := range runs {
+			most = max(most, largestCrowd(h, op))
 		}
-	})
+		require.GreaterOrEqual(t, most, 4, "the most calls of %s that were in one store at once", op)
+	}
 }
 
-func requireShared(t *testing.T, grants, releases int64) {
-	t.Logf("%d acquisitions and %d releases have shared a statement", grants, releases)
-	require.Positive(t, min(grants, releases))
+// largestCrowd returns the greatest number of successful calls that one client had in its store at once.
+func largestCrowd(h history.History, op string) (most int) {
+	type call struct {
+		client string
+		id     int
+	}
+	succeeded, inStore := map[call]bool{}, map[string]int{}
+	for _, e := range h.Events {
+		if e.Kind == history.Answered && e.Op == op && e.Class == "" {
+			succeeded[call{e.Client, e.ID}] = true
+		}
+	}
+	for _, e := range h.Events {
+		switch {
+		case !succeeded[call{e.Client, e.ID}]:
+		case e.Kind == history.Sent:
+			inStore[e.Client]++
+			most = max(most, inStore[e.Client])
+		case e.Kind == history.Answered:
+			inStore[e.Client]--
+		}
+	}
+	return most
 }
 
 // realTime runs several runs at the same time, because they mostly wait. It checks them afterwards, because that would
@@ -99,9 +119,14 @@ func realTime(t *testing.T, on []place, short, together int) {
 	}
 	all.Wait()
 	test := t.Name()
+	var histories []history.History
 	for i, topo := range on {
 		t.Run(topo.name, func(t *testing.T) { judgeAll(t, test, p, runs[i]) })
+		for _, r := range runs[i] {
+			histories = append(histories, r.history)
+		}
 	}
+	requireCrowds(t, histories...)
 }
 
 func judgeAll(t *testing.T, test string, p profile, runs []realRun) {

@@ -2,9 +2,7 @@ package mssql
 
 import (
 	"context"
-	"sync/atomic"
 
-	"github.com/aaravsoft/leasehold/internal/sharecount"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
@@ -18,26 +16,25 @@ type operations struct {
 }
 
 func newOperations(p *pool, sql *statements) operations {
-	counts, places := &sharecount.SQLServer, new(atomic.Int64)
 	claim := func(c store.Claim) store.Claim { return c }
 	return operations{
-		grants:   newOperation(p, "acquire", sqlpool.Ordinary, &counts.Grants, claim, sql.acquireOne, acquireMany),
-		turns:    newOperation(p, "acquire", sqlpool.Ordinary, &counts.Grants, claim, sql.turnOne, acquireMany),
-		passes:   newOperation(p, "acquire", sqlpool.Releasing, &counts.Grants, claim, sql.passOne, passMany), // an Unlock waits for it
-		nexts:    newOperation(p, "wait in line", sqlpool.Ordinary, places, standing.claim, sql.nextOne, nextMany),
-		laters:   newOperation(p, "wait in line", sqlpool.Ordinary, places, standing.claim, sql.laterOne, laterMany),
-		releases: newOperation(p, "release", sqlpool.Releasing, &counts.Releases, claim, sql.releaseOne, releaseMany),
-		finishes: newOperation(p, "finish", sqlpool.Releasing, &counts.Releases, claim, sql.finishOne, finishMany),
+		grants:   newOperation(p, "acquire", sqlpool.Ordinary, claim, sql.acquireOne, acquireMany),
+		turns:    newOperation(p, "acquire", sqlpool.Ordinary, claim, sql.turnOne, acquireMany),
+		passes:   newOperation(p, "acquire", sqlpool.Releasing, claim, sql.passOne, passMany), // an Unlock waits for it
+		nexts:    newOperation(p, "wait in line", sqlpool.Ordinary, standing.claim, sql.nextOne, nextMany),
+		laters:   newOperation(p, "wait in line", sqlpool.Ordinary, standing.claim, sql.laterOne, laterMany),
+		releases: newOperation(p, "release", sqlpool.Releasing, claim, sql.releaseOne, releaseMany),
+		finishes: newOperation(p, "finish", sqlpool.Releasing, claim, sql.finishOne, finishMany),
 	}
 }
 
 // newOperation returns an operation for requests of type R. claim returns the texts of a request, one the statement for
 // a single request, and many the shared one, which needs the collation of the names.
-func newOperation[R, A any](p *pool, op string, priority sqlpool.Priority, shared *atomic.Int64,
+func newOperation[R, A any](p *pool, op string, priority sqlpool.Priority,
 	claim func(R) store.Claim, one func(R) sqlpool.Exchange[A], many func(*batches, []R) sqlpool.Exchange[A],
 ) *sqlpool.Operation[R, A] {
 	return sqlpool.NewOperation(p.Pool, sqlpool.Statements[R, A]{
-		Op: op, Priority: priority, Shared: shared, One: one,
+		Op: op, Priority: priority, One: one,
 		Name: func(r R) string { return claim(r).Name },
 		Many: func(requests []R) sqlpool.Exchange[A] { return many(p.batches.Load(), requests) },
 		Prepare: func(ctx context.Context) error {

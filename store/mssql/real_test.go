@@ -1,9 +1,11 @@
 package mssql_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
+	"net"
 	"net/url"
 	"os"
 	"strings"
@@ -15,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
+	"github.com/aaravsoft/leasehold/internal/testkit/proxy"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
 	"github.com/aaravsoft/leasehold/store/storetest"
@@ -96,14 +99,19 @@ func TestRealServer(t *testing.T) {
 
 	t.Run("shared statements", func(t *testing.T) {
 		cfg := mssql.Config{Schema: "leasehold_test", Table: fmt.Sprintf("Shared %d", time.Now().UnixNano())}
-		s, err := mssql.Open(dsn, cfg)
+		link, over := linkTo(t, dsn)
+		s, err := mssql.Open(over, cfg)
 		require.NoError(t, err)
 		t.Cleanup(func() {
 			require.NoError(t, s.Close())
 			exec(t, db, "DROP TABLE [leasehold_test].["+cfg.Table+"]")
 		})
 		require.NoError(t, s.EnsureSchema(t.Context()))
-		sharedCases(t, s)
+		sharedCases(t, s, func(calls func()) int {
+			before := link.RoundTrips()
+			calls()
+			return link.RoundTrips() - before
+		})
 		repeatedCases(t, s, db)
 		assert.Equal(t, babelfish, mssql.Prepared(t.Context(), s))
 	})
@@ -245,4 +253,17 @@ func remove(t *testing.T, db *sql.DB, drops []string) {
 			require.NoError(c, err)
 		}, 30*time.Second, 100*time.Millisecond)
 	}
+}
+
+// linkTo starts a proxy in front of a server, and returns it with the address that leads through it.
+func linkTo(t *testing.T, dsn string) (*proxy.Proxy, string) {
+	at, err := url.Parse(dsn)
+	require.NoError(t, err)
+	link, err := proxy.New(net.JoinHostPort(at.Hostname(), cmp.Or(at.Port(), "1433")))
+	require.NoError(t, err)
+	t.Cleanup(link.Close)
+	query := at.Query()
+	query.Set("hostNameInCertificate", cmp.Or(query.Get("hostNameInCertificate"), at.Hostname()))
+	at.Host, at.RawQuery = link.Address(), query.Encode()
+	return link, at.String()
 }

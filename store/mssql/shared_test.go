@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/sharecount"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine/sqlerr"
@@ -37,16 +36,15 @@ func TestSharedStatementsGiveEachCallerItsAnswer(t *testing.T) {
 		bubble(t, fmt.Sprint("READ_COMMITTED_SNAPSHOT ", rcsi), func(t *testing.T) {
 			r := newSharing(t)
 			r.sim.Node.SetRCSI(rcsi)
-			sharedCases(t, r.Store)
+			sharedCases(t, r.Store, func(calls func()) int { return requests(r.sim, calls) })
 		})
 	}
 }
 
-// sharedCases also runs on real servers.
-func sharedCases(t *testing.T, st *mssql.Store) {
+// sharedCases also runs on real servers. sent counts the requests that some calls send.
+func sharedCases(t *testing.T, st *mssql.Store, sent func(calls func()) int) {
 	const n = 60
-	ctx, counts := t.Context(), &sharecount.SQLServer
-	grants, releases := counts.Grants.Load(), counts.Releases.Load()
+	ctx := t.Context()
 	texts := []string{"", "plain", "<a&b> \u2028 größe 😼", `{"path":"C:\\"}`, "null", "007"}
 	claims, tokens := make([]store.Claim, n), make([]uint64, n)
 	lockAll := func() {
@@ -74,7 +72,7 @@ func sharedCases(t *testing.T, st *mssql.Store) {
 		assert.ErrorIs(t, err, store.ErrLost)
 	})
 	renewAndRelease(t, st, claims...)
-	lockAll()
+	assert.Less(t, sent(lockAll), n, "grants share statements")
 	time.Sleep(10 * time.Millisecond)
 	holds := []time.Duration{time.Millisecond, 10 * time.Minute}
 	atOnce(n, func(i int) {
@@ -87,8 +85,12 @@ func sharedCases(t *testing.T, st *mssql.Store) {
 			assert.Equal(t, holds[1], row.Expires.Sub(row.Acquired))
 		}
 	})
-	assert.Greater(t, counts.Grants.Load(), grants)
-	assert.Greater(t, counts.Releases.Load(), releases)
+	for i := range claims {
+		claims[i] = claim(fmt.Sprint("released ", i), time.Hour)
+	}
+	atOnce(n, func(i int) { grant(t, st, claims[i]) })
+	releaseAll := func() { atOnce(n, func(i int) { assert.NoError(t, release(t, st, claims[i]).Err) }) }
+	assert.Less(t, sent(releaseAll), n, "releases share statements")
 }
 
 func TestRepeatedStatementsGiveEachCallerItsAnswer(t *testing.T) {

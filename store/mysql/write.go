@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/sharecount"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
@@ -22,12 +21,8 @@ type write struct {
 
 func (s *Store) newWrite(op string, priority sqlpool.Priority, sql string, due func(store.Claim, reply) bool) *write {
 	w := &write{text: s.table.text(sql), due: due}
-	shared := &sharecount.MySQL.Grants
-	if priority == sqlpool.Releasing {
-		shared = &sharecount.MySQL.Releases
-	}
 	w.operation = sqlpool.NewOperation(s.pool, sqlpool.Statements[store.Claim, reply]{
-		Op: op, Priority: priority, Shared: shared, Name: sqlpool.NameOfClaim,
+		Op: op, Priority: priority, Name: sqlpool.NameOfClaim,
 		One:  func(c store.Claim) sqlpool.Exchange[reply] { return exchange(w.text.skipping, c) },
 		Many: func(claims []store.Claim) sqlpool.Exchange[reply] { return exchange(w.text.skipping, claims...) },
 	})

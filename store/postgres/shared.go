@@ -7,7 +7,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/aaravsoft/leasehold/internal/sharecount"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/share"
 )
@@ -59,7 +58,7 @@ func acquireStatement(sql string, timeout time.Duration) claimStatement {
 // claimQueue returns the queue in which claims share a statement.
 func (s *Store) claimQueue(statement claimStatement) *share.Queue[store.Claim, attempt] {
 	return &share.Queue[store.Claim, attempt]{
-		Op: "acquire", Key: nameOf, Slots: slots, Overdue: briefly, Shared: &sharecount.Postgres.Grants,
+		Op: "acquire", Key: nameOf, Slots: slots, Overdue: briefly,
 		Send: func(ctx context.Context, take func() []store.Claim) ([]attempt, error) {
 			var claims []store.Claim
 			answers, err := s.sendClaims(ctx, statement, func() []store.Claim { claims = take(); return claims })
@@ -107,7 +106,7 @@ func (s *Store) sendClaims(ctx context.Context, statement claimStatement, take f
 // gets the state in fallback.
 func (b *batch) share(sql, fallback string) *share.Queue[store.Claim, outcome] {
 	return &share.Queue[store.Claim, outcome]{
-		Op: b.op, Key: nameOf, Slots: slots, Overdue: briefly, Shared: &sharecount.Postgres.Releases,
+		Op: b.op, Key: nameOf, Slots: slots, Overdue: briefly,
 		Send: func(ctx context.Context, take func() []store.Claim) ([]outcome, error) {
 			var claims []store.Claim
 			outcomes, err := b.send(ctx, sql, briefly, func() []store.Claim { claims = take(); return claims })

@@ -2,7 +2,6 @@ package sqlite
 
 import (
 	"context"
-	"sync/atomic"
 
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/share"
@@ -15,8 +14,8 @@ type step func(*tx) (store.Result, error)
 // means that some step has failed, and all were rolled back.
 type queue = share.Queue[step, *store.Result]
 
-func (s *Store) newQueue(op string, d durability, shared *atomic.Int64) *queue {
-	return &queue{Op: op, Slots: 1, Shared: shared, Send: func(ctx context.Context, take func() []step) ([]*store.Result, error) {
+func (s *Store) newQueue(op string, d durability) *queue {
+	return &queue{Op: op, Slots: 1, Send: func(ctx context.Context, take func() []step) ([]*store.Result, error) {
 		return s.runSteps(ctx, op, d, take)
 	}}
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/dsn"
-	"github.com/aaravsoft/leasehold/internal/sharecount"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -84,9 +83,9 @@ func open(path string, clock clock) (*Store, error) {
 	}
 	s.warnings = warnings
 	s.warnings.Add(clock.warnings()...)
-	s.grants = s.newQueue(opAcquire, flushed, &sharecount.SQLite.Grants)
-	s.releases = s.newQueue(opRelease, flushed, &sharecount.SQLite.Releases)
-	s.quickReleases = s.newQueue(opRelease, unflushed, &sharecount.SQLite.Releases)
+	s.grants = s.newQueue(opAcquire, flushed)
+	s.releases = s.newQueue(opRelease, flushed)
+	s.quickReleases = s.newQueue(opRelease, unflushed)
 	s.turn <- struct{}{}
 	ctx, cancel := context.WithTimeout(context.Background(), openLimit)
 	defer cancel()

@@ -15,7 +15,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/aaravsoft/leasehold/store"
@@ -47,9 +46,6 @@ type Queue[R, A any] struct {
 	// Overdue is the least time after which a statement without an answer lets another one start, because its
 	// connection may be dead. It grows up to twentyfold on a slow server. Zero means never.
 	Overdue time.Duration
-
-	// Shared counts the requests that were answered together with others.
-	Shared *atomic.Int64
 
 	mu      sync.Mutex
 	waiting list.List       // of *caller, in order of arrival
@@ -199,12 +195,8 @@ func (q *Queue[R, A]) send(sender *caller[R, A]) {
 		}
 		return requests
 	})
-	if sender.err = err; err != nil {
-		return
-	}
-	sender.answer = &answers[0]
-	if len(others) > 0 {
-		q.Shared.Add(int64(len(requests)))
+	if sender.err = err; err == nil {
+		sender.answer = &answers[0]
 	}
 }
 

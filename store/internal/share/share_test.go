@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,7 +35,7 @@ func withRig(t *testing.T, test func(*testing.T, *rig)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t, connect: context.Context.Err, sent: make(chan statement, 100)}
-		r.Op, r.Key, r.Slots, r.Shared = "acquire", strings.ToLower, 1, new(atomic.Int64)
+		r.Op, r.Key, r.Slots = "acquire", strings.ToLower, 1
 		r.Send = func(ctx context.Context, take func() []string) (answers []string, err error) {
 			if err := r.connect(ctx); err != nil {
 				return nil, err
@@ -90,7 +89,6 @@ func TestLoneCallerWaitsForNothing(t *testing.T) {
 		r.expect("a") <- nil
 		require.NoError(t, <-a)
 		assert.Zero(t, time.Since(began))
-		assert.Zero(t, r.Shared.Load())
 	})
 }
 
@@ -104,8 +102,6 @@ func TestWaitingCallersShareStatementsInOrder(t *testing.T) {
 		r.expect(names[0]) <- nil
 		r.expect(names[1 : 1+store.MaxBatch]...) <- nil
 		r.expect(names[1+store.MaxBatch:]...) <- nil
-		synctest.Wait()
-		assert.EqualValues(t, store.MaxBatch+2, r.Shared.Load())
 	})
 }
 

@@ -48,9 +48,6 @@ type Statements[R, A any] struct {
 
 	// Apart, if not nil, reports whether a claim must not share a statement. lone says that there is no other caller.
 	Apart func(c R, lone bool) bool
-
-	// Shared counts the claims that were sent together.
-	Shared *atomic.Int64
 }
 
 // NameOfClaim is the usual [Statements.Name].
@@ -93,13 +90,13 @@ type Exchange[A any] struct {
 // NewOperation returns an operation on a pool.
 func NewOperation[R, A any](p *Pool, s Statements[R, A]) *Operation[R, A] {
 	o := &Operation[R, A]{pool: p, statements: s, awaiting: semaphore.NewWeighted(int64(max(1, p.limits.ordinary/2-Slots)))}
-	o.queue = o.newQueue(s.Shared)
+	o.queue = o.newQueue()
 	return o
 }
 
-func (o *Operation[R, A]) newQueue(shared *atomic.Int64) *share.Queue[R, reply[R, A]] {
+func (o *Operation[R, A]) newQueue() *share.Queue[R, reply[R, A]] {
 	return &share.Queue[R, reply[R, A]]{
-		Op: o.statements.Op, Send: o.send, Slots: Slots, Overdue: SharedWait, Shared: shared,
+		Op: o.statements.Op, Send: o.send, Slots: Slots, Overdue: SharedWait,
 		// Many collations ignore case. Names that are equal in other ways fail their statement, until they are apart.
 		Key: func(c R) string { return strings.ToLower(o.statements.Name(c)) },
 	}
@@ -209,7 +206,7 @@ func (o *Operation[R, A]) split(n int, err error) []reply[R, A] {
 	mayBeApplied := o.pool.engine.Meaning(err).Kind != servererr.Configuration
 	for i := range replies {
 		if i < parts {
-			replies[i] = reply[R, A]{next: o.newQueue(new(atomic.Int64)), unclear: mayBeApplied} // they are counted already
+			replies[i] = reply[R, A]{next: o.newQueue(), unclear: mayBeApplied}
 		} else {
 			replies[i] = replies[i%parts]
 		}
