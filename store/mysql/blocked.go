@@ -18,7 +18,7 @@ const (
 	// permission PROCESS.
 	lockersSQL = `SELECT p.id, p.user, p.host, IF(p.command = 'Sleep', 'idle', 'active') FROM information_schema.innodb_trx AS t
 	JOIN information_schema.processlist AS p ON p.id = t.trx_mysql_thread_id
-	WHERE t.trx_rows_locked > 0 AND COALESCE(t.trx_query, '') NOT LIKE '%@claims%' ORDER BY t.trx_started LIMIT 20`
+	WHERE t.trx_rows_locked > 0 AND COALESCE(t.trx_query, '') NOT REGEXP '@claims|@name' ORDER BY t.trx_started LIMIT 20`
 )
 
 // CheckBlocked returns an error of class [store.ErrUnavailable] if an open transaction keeps others from taking the

@@ -32,7 +32,15 @@ func (h *stopped) open() *mysql.Store {
 }
 
 // TestConformance checks the rules as a user with only the permissions of Grants, and with a clock that can be set.
-func TestConformance(t *testing.T) {
+func TestConformance(t *testing.T) { conform(t, func(*mysql.Store) {}) }
+
+// Most cases have one caller at a time, and would never use the texts for many.
+func TestConformanceOfTheTextsForManyClaims(t *testing.T) {
+	pace.Long(t)
+	conform(t, (*mysql.Store).UseLists)
+}
+
+func conform(t *testing.T, prepare func(*mysql.Store)) {
 	t.Parallel()
 	var homes sync.Map
 	of := func(st store.Store) *stopped {
@@ -41,6 +49,7 @@ func TestConformance(t *testing.T) {
 	}
 	open := func(h *stopped) store.Store {
 		s := h.open()
+		prepare(s)
 		homes.Store(s, h)
 		return s
 	}

@@ -12,6 +12,18 @@ func OpenRewriting(address string, cfg Config, rewrite func(text string) string)
 	return open(address, cfg, func(at *mysqldsn.Address) driver.Connector { return rewriter{connector{at}, rewrite} })
 }
 
+// UseLists makes a Store send a single claim like many, in a list.
+func (s *Store) UseLists() {
+	texts := []*text{&s.renewals, &s.lockedRenewal, &s.get}
+	for _, w := range []*write{s.inserts, s.turns, s.takeovers, s.passes, s.nexts, s.laters, s.releases, s.finishes} {
+		texts = append(texts, &w.skipping, &w.waiting)
+	}
+	for _, t := range texts {
+		t.one = `@claims = NULL;
+		SET @claims = JSON_ARRAY(JSON_ARRAY(HEX(@name), HEX(@place), HEX(@owner), HEX(@other), HEX(@note), @ttl, @waited)), ` + t.many
+	}
+}
+
 type rewriter struct {
 	connector
 	rewrite func(string) string

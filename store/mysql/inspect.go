@@ -37,7 +37,7 @@ func (s *Store) Break(ctx context.Context, name, owner string) (store.Lease, err
 		if c.Predecessor = store.BrokenOwner(owner); store.IsFinished(owner) {
 			text = releaseSQL
 		}
-		replies, err := s.send(ctx, sqlpool.Call{Op: "break", Cancel: true}, s.table.text(text).waiting, c)
+		replies, err := s.send(ctx, sqlpool.Call{Op: "break", Cancel: true}, s.table.waiting(text), c)
 		if err != nil || !replies[0].chosen || replies[0].row.Left == 0 {
 			return store.Lease{}, err
 		}

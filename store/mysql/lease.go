@@ -21,12 +21,12 @@ func (s *Store) Renew(ctx context.Context, claims []store.Claim) ([]store.Result
 	if err != nil || len(valid) == 0 {
 		return results, err
 	}
-	renew := func(text string, some ...int) (skipped []int, _ error) {
+	renew := func(t text, some ...int) (skipped []int, _ error) {
 		batch := make([]store.Claim, len(some))
 		for n, i := range some {
 			batch[n] = store.Claim{Name: claims[i].Name, Owner: claims[i].Owner, TTL: claims[i].TTL}
 		}
-		replies, err := s.send(ctx, sqlpool.Call{Op: "renew", Priority: sqlpool.Renewing}, text, batch...)
+		replies, err := s.send(ctx, sqlpool.Call{Op: "renew", Priority: sqlpool.Renewing}, t, batch...)
 		for n, i := range some {
 			if err != nil {
 				results[i].Err = err
@@ -36,7 +36,7 @@ func (s *Store) Renew(ctx context.Context, claims []store.Claim) ([]store.Result
 		}
 		return skipped, err
 	}
-	skipped, err := renew(s.renewals.skipping, valid...)
+	skipped, err := renew(s.renewals, valid...)
 	if err != nil {
 		return nil, err
 	}
@@ -49,9 +49,9 @@ func (s *Store) Renew(ctx context.Context, claims []store.Claim) ([]store.Result
 	hurried := slices.ContainsFunc(valid, func(i int) bool { return results[i].Err == nil && claims[i].TTL < ampleTTL })
 	if len(skipped) > 0 && !hurried {
 		n := rand.IntN(len(skipped)) //nolint:gosec // so that each gets its turn
-		_, _ = renew(s.renewals.waiting, skipped[n])
+		_, _ = renew(s.lockedRenewal, skipped[n])
 		if skipped = slices.Delete(skipped, n, n+1); len(skipped) > 0 {
-			_, _ = renew(s.renewals.skipping, skipped...)
+			_, _ = renew(s.renewals, skipped...)
 		}
 	}
 	return sqlpool.Answered(results, valid)

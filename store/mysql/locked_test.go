@@ -106,9 +106,52 @@ func TestRenewalWaitsForOneRowAndThenRenewsAll(t *testing.T) {
 	require.NoError(t, results[1].Err)
 }
 
-func TestLockedPlaceStopsNoGrantPassOrRelease(t *testing.T) {
-	h := newHome(t)
-	s := h.unhurried()
+// inBothForms runs a test with the texts for one claim, and with those for many. The store is unhurried.
+func inBothForms(t *testing.T, test func(*testing.T, *home, *mysql.Store)) {
+	t.Parallel()
+	for form, prepare := range map[string]func(*mysql.Store){"one": func(*mysql.Store) {}, "many": (*mysql.Store).UseLists} {
+		t.Run(form, func(t *testing.T) {
+			h := newHome(t)
+			s := h.unhurried()
+			prepare(s)
+			test(t, h, s)
+		})
+	}
+}
+
+// In a table with few rows, the server likes to scan.
+func TestNoWriteWaitsForTheRowsBesideItsOwn(t *testing.T) { inBothForms(t, writeBesideLockedRows) }
+
+func writeBesideLockedRows(t *testing.T, h *home, s *mysql.Store) {
+	h.grant(s, "joa")
+	h.grant(s, "joc")
+	h.lock("joa", "joc")
+	h.begin("INSERT INTO leasehold_leases_tokens VALUES (1, 0), (NULL, 0)")
+
+	held, _ := h.grant(s, "job")
+	_, err := s.Acquire(t.Context(), held)
+	require.NoError(t, err)
+	require.NoError(t, one(s.Renew(t.Context(), []store.Claim{held})))
+	for _, name := range []string{"joa", "job"} {
+		_, err = s.Acquire(t.Context(), claim(name))
+		require.ErrorIs(t, err, store.ErrHeld)
+	}
+	for _, waited := range []time.Duration{time.Minute, time.Hour, time.Second} { // takes the place, takes it over, is later
+		waiter := claim("job")
+		waiter.Waits, waiter.Waited = true, waited
+		_, err = s.Acquire(t.Context(), waiter)
+		require.ErrorIs(t, err, store.ErrHeld)
+	}
+	require.ErrorIs(t, one(s.Release(t.Context(), []store.Claim{claim("joa")})), store.ErrLost)
+	_, err = s.Finish(t.Context(), held, time.Hour)
+	require.NoError(t, err)
+	_, err = s.Break(t.Context(), "job", store.FinishedOwner(held.Owner))
+	require.NoError(t, err)
+}
+
+func TestLockedPlaceStopsNoGrantPassOrRelease(t *testing.T) { inBothForms(t, writeBesideALockedPlace) }
+
+func writeBesideALockedPlace(t *testing.T, h *home, s *mysql.Store) {
 	waiter := claim("job")
 	waiter.Waits, waiter.Waited = true, time.Minute
 	h.ask(fmt.Sprintf("INSERT INTO leasehold_leases VALUES ('%s', '%s', '2020-01-01', '2020-01-01', '2020-01-02', NULL)", store.Place("job"), waiter.Owner))

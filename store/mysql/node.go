@@ -24,7 +24,7 @@ func (s *Store) Confirm(ctx context.Context, leases []store.Lease) ([]time.Time,
 // node is a [server.Node].
 type node struct {
 	*sqlpool.Pool
-	look string // lookSQL
+	look text // lookSQL
 }
 
 // Look implements [server.Node].
@@ -35,11 +35,11 @@ func (n node) Look(ctx context.Context, leases []store.Lease, grants bool) (serv
 	}
 	q, l := newRequest(claims), server.Look{Expires: make([]time.Time, len(leases))}
 	err := n.Query(ctx, sqlpool.Call{Op: "confirm", Priority: sqlpool.ToConfirm(grants), SQL: q.with(n.look)}, func() {}, func(rows *sql.Rows) error {
-		var packed sql.NullString
+		var packed sql.RawBytes
 		if err := rows.Scan(&l.Server, &l.Replica, &packed); err != nil {
 			return err
 		}
-		replies, err := q.unpack(packed.String, time.Time{})
+		replies, err := q.unpack(packed, time.Time{})
 		for i, r := range replies {
 			if r.row.Owner == leases[i].Owner {
 				l.Expires[i] = r.row.Expires

@@ -1,16 +1,10 @@
 package mysql
 
-import (
-	"fmt"
-	"strings"
-
-	"github.com/aaravsoft/leasehold/store"
-)
-
 // Each write is one text of several statements: one round trip and one transaction, for one claim or for many. All texts
 // have the same steps:
 //
 //  1. Put the claims into @claims, a JSON list. Texts are in hex, so that nothing depends on quoting or a character set.
+//     A single claim needs no list: see [forOne].
 //  2. Choose the claims that may write, and lock their rows. @chosen lists their numbers.
 //  3. Read the clock. UTC_TIMESTAMP is the start of its statement, however long that waits. So it comes after the locks.
 //  4. Write the rows of the chosen claims, and pack the rows of all claims into @rows.
@@ -44,24 +38,25 @@ SET NAMES utf8mb4, autocommit = 1, completion_type = 'NO_CHAIN', sql_mode = 'STR
 	readClock = `SET @now = UTC_TIMESTAMP(6);`
 	afterTTL  = `{now} + INTERVAL c.ttl MICROSECOND`
 
-	// eachRow joins the claims with their rows. With the hints, each row is found by its key, whatever the statistics say. A
-	// scan would wait for other locked rows. chosenRow does not even look at the rows of other claims: their key is NULL.
-	eachRow   = `{claims} STRAIGHT_JOIN {table} AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)`
-	chosenRow = `{claims} STRAIGHT_JOIN {table} AS l FORCE INDEX (PRIMARY) ON l.name = IF(` + isChosen + `, UNHEX(c.name), NULL)`
-	isChosen  = `FIND_IN_SET(c.i, @chosen)`
-	isOwn     = `l.owner = UNHEX(c.owner)`
+	// claimedRows goes on with a condition for the key. With the hints, each row is found by its key, whatever the
+	// statistics say. A scan would wait for other locked rows. chosenKey does not even look at the rows of other claims:
+	// their key is NULL.
+	claimedRows = `{claims} STRAIGHT_JOIN {table} AS l FORCE INDEX (PRIMARY)`
+	chosenKey   = ` WHERE l.name = IF(` + isChosen + `, UNHEX(c.name), NULL)`
+	isChosen    = `FIND_IN_SET(c.i, @chosen)`
+	isOwn       = `l.owner = UNHEX(c.owner)`
 
 	// chooseWhere goes on with a condition, and then with andLock.
-	chooseWhere = `SELECT GROUP_CONCAT(c.i) INTO @chosen FROM ` + eachRow + ` WHERE `
-	andLock     = forUpdate + `{skip locked};` + readClock
+	chooseWhere = `SELECT GROUP_CONCAT(c.i) INTO @chosen FROM ` + claimedRows + ` WHERE l.name = UNHEX(c.name) AND (`
+	andLock     = `)` + forUpdate + `{skip locked};`
 	forUpdate   = ` FOR UPDATE /*!80000 OF l */ ` // MySQL cannot lock the claims, and MariaDB has no OF
 
 	// withPlaces reads the rows of the claims and of their places without locks, so it never waits.
 	withPlaces = `{claims} LEFT JOIN {table} AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
 	LEFT JOIN {table} AS p FORCE INDEX (PRIMARY) ON p.name = UNHEX(c.place)`
 
-	// packed is what [request.unpack] reads.
-	packed = `GROUP_CONCAT(c.i, '|', ` + packedRow + `, '|', CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires), '/' SEPARATOR '')`
+	// packed is what [request.unpack] reads. For GROUP_CONCAT of such long texts, MariaDB would create a file each time.
+	packed = `JSON_OBJECTAGG(c.i, CONCAT(` + packedRow + `, '|', CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires)))`
 
 	packedRow = `CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata))`
 	readRows  = `SELECT ` + packed + ` INTO @rows FROM ` + withPlaces + `;`
@@ -72,8 +67,12 @@ const (
 	// reserved: the place p belongs to another owner that has waited longer (rule S14).
 	reserved = `{live place} AND p.owner <> UNHEX(c.owner) AND p.acquired <= UTC_TIMESTAMP(6) - INTERVAL c.waited MICROSECOND`
 
+	// chooseFree chooses the claims whose name has no row and is not reserved.
+	chooseFree = `SELECT UTC_TIMESTAMP(6), GROUP_CONCAT(c.i) INTO @now, @chosen FROM ` + withPlaces + `
+	WHERE l.name IS NULL AND (` + reserved + `) IS NOT TRUE;`
+
 	// insertRows grants the names without a row. If another session is faster, the row stays as it is.
-	insertRows = `SELECT GROUP_CONCAT(c.i) INTO @chosen FROM ` + withPlaces + ` WHERE l.name IS NULL AND (` + reserved + `) IS NOT TRUE;` + readClock + `
+	insertRows = chooseFree + `
 INSERT INTO {table} (name, owner, acquired, renewed, expires, metadata)
 	SELECT UNHEX(c.name), UNHEX(c.owner), @now, @now, ` + afterTTL + `, NULLIF(UNHEX(c.note), '') FROM {claims} WHERE ` + isChosen + `
 	ON DUPLICATE KEY UPDATE name = {table}.name;`
@@ -81,19 +80,20 @@ INSERT INTO {table} (name, owner, acquired, renewed, expires, metadata)
 	// drawToken draws one token for all chosen claims, whose rows are locked by now (rule S7). The first row lifts the
 	// counter to the clock's time in microseconds, so tokens also grow after a failover that has lost commits. The
 	// second row gets the token. Both are deleted again, but replicas keep the counter.
-	drawToken = `SET @lift = IF(@chosen IS NULL, NULL, TIMESTAMPDIFF(MICROSECOND, '1970-01-01', @now));
-INSERT INTO {tokens} (token, slot) SELECT @lift, 2 * CONNECTION_ID() FROM DUAL WHERE @lift;
-INSERT INTO {tokens} (token, slot) SELECT NULL, 2 * CONNECTION_ID() + 1 FROM DUAL WHERE @lift;
-DELETE FROM {tokens} WHERE token = @lift AND slot = 2 * CONNECTION_ID();
-DELETE FROM {tokens} WHERE token = IF(@lift, LAST_INSERT_ID(), NULL) AND slot = 2 * CONNECTION_ID() + 1;`
+	drawToken = `
+INSERT INTO {tokens} (token, slot) SELECT ` + lift + `, CONNECTION_ID() FROM DUAL WHERE @chosen IS NOT NULL;
+INSERT INTO {tokens} (token, slot) SELECT NULL, CONNECTION_ID() FROM DUAL WHERE @chosen IS NOT NULL;
+DELETE FROM {tokens} WHERE token = ` + lift + ` AND slot = CONNECTION_ID();
+DELETE FROM {tokens} WHERE token = LAST_INSERT_ID() AND slot = CONNECTION_ID();`
+	lift = `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', @now)`
 
 	insertSQL = begin + insertRows + drawToken + readRows + commit + answer
 
 	// turnSQL is insertSQL for claims that have waited. It deletes their own places, unless those are locked (rule S15).
 	turnSQL = begin + insertRows + drawToken + `
-SELECT GROUP_CONCAT(c.i) INTO @placed FROM {claims} STRAIGHT_JOIN {table} AS l FORCE INDEX (PRIMARY)
-	ON l.name = IF(` + isChosen + `, UNHEX(c.place), NULL) WHERE ` + isOwn + forUpdate + `SKIP LOCKED;
-DELETE l FROM {claims} STRAIGHT_JOIN {table} AS l FORCE INDEX (PRIMARY) ON l.name = IF(FIND_IN_SET(c.i, @placed), UNHEX(c.place), NULL);` +
+SELECT GROUP_CONCAT(c.i) INTO @placed FROM ` + claimedRows + `
+	WHERE l.name = IF(` + isChosen + `, UNHEX(c.place), NULL) AND ` + isOwn + forUpdate + `SKIP LOCKED;
+DELETE l FROM ` + claimedRows + ` WHERE l.name = IF(FIND_IN_SET(c.i, @placed), UNHEX(c.place), NULL);` +
 		readRows + commit + answer
 
 	// extended is the new expiry of a row (rule S3).
@@ -101,52 +101,54 @@ DELETE l FROM {claims} STRAIGHT_JOIN {table} AS l FORCE INDEX (PRIMARY) ON l.nam
 
 	// replaceRows gives the chosen rows to their claims. An assignment may see the ones before it, so each column is set
 	// after its last use.
-	replaceRows = `UPDATE ` + chosenRow + ` SET l.acquired = IF(` + isOwn + ` AND l.expires > {now}, l.acquired, {now}), l.renewed = {now},
-	l.expires = ` + extended + `, l.owner = UNHEX(c.owner), l.metadata = NULLIF(UNHEX(c.note), '');`
+	replaceRows = `UPDATE ` + claimedRows + ` SET l.acquired = IF(` + isOwn + ` AND l.expires > {now}, l.acquired, {now}), l.renewed = {now},
+	l.expires = ` + extended + `, l.owner = UNHEX(c.owner), l.metadata = NULLIF(UNHEX(c.note), '')` + chosenKey + `;`
 
 	// takeSQL grants names whose row has expired, or is the claim's own.
-	takeSQL = begin + chooseWhere + isOwn + ` OR l.expires <= UTC_TIMESTAMP(6)` + andLock + replaceRows + drawToken + readRows + commit + answer
+	takeSQL = begin + chooseWhere + isOwn + ` OR l.expires <= UTC_TIMESTAMP(6)` + andLock + readClock + replaceRows + drawToken + readRows + commit + answer
 
 	// passSQL grants names whose live row belongs to the other owner (rule S21). The subquery locks nothing.
 	passSQL = begin + chooseWhere + `l.owner = UNHEX(c.other) AND l.expires > UTC_TIMESTAMP(6)
 	AND (SELECT ` + reserved + ` OR {live place} AND p.owner = UNHEX(c.other) FROM {table} AS p FORCE INDEX (PRIMARY) WHERE p.name = UNHEX(c.place)) IS NOT TRUE` +
-		andLock + replaceRows + drawToken + readRows + commit + answer
+		andLock + readClock + replaceRows + drawToken + readRows + commit + answer
 
 	// nextSQL gives places to claims that are next, if each is still missing or has the other owner (rule S15). c.name is the
 	// place.
-	nextSQL = begin + chooseWhere + `l.owner = UNHEX(c.other)` + andLock + `
-UPDATE ` + chosenRow + ` SET l.owner = UNHEX(c.owner), l.acquired = ` + since + `, l.expires = ` + afterTTL + `;
+	nextSQL = begin + chooseWhere + `l.owner = UNHEX(c.other)` + andLock + readClock + `
+UPDATE ` + claimedRows + ` SET l.owner = UNHEX(c.owner), l.acquired = ` + since + `, l.expires = ` + afterTTL + chosenKey + `;
 INSERT INTO {table} (name, owner, acquired, renewed, expires) SELECT UNHEX(c.name), UNHEX(c.owner), ` + since + `, @now, ` + afterTTL + `
 	FROM {claims} WHERE c.other = '' ON DUPLICATE KEY UPDATE name = {table}.name;` + readRows + commit + answer
 	since = `{now} - INTERVAL c.waited MICROSECOND`
 
 	// laterSQL notes in a place that a claim will ask again after c.ttl (rule S16).
-	laterSQL = begin + chooseWhere + `TRUE` + andLock + `UPDATE ` + chosenRow + ` SET l.renewed = ` + afterTTL + `;` + readRows + commit + answer
+	laterSQL = begin + chooseWhere + `TRUE` + andLock + readClock + `
+UPDATE ` + claimedRows + ` SET l.renewed = ` + afterTTL + chosenKey + `;` + readRows + commit + answer
 )
 
 // The other writes.
 const (
-	renewSQL = begin + chooseWhere + isOwn + andLock + `
-UPDATE ` + chosenRow + ` SET l.renewed = {now}, l.expires = ` + extended + ` WHERE l.expires > {now};` + readRows + commit + answer
+	renewSQL = begin + chooseWhere + isOwn + andLock + readClock + `
+UPDATE ` + claimedRows + ` SET l.renewed = {now}, l.expires = ` + extended + chosenKey + ` AND l.expires > {now};` + readRows + commit + answer
 
 	// releaseSQL answers with the rows that it deletes.
-	releaseSQL = begin + chooseWhere + isOwn + andLock + readRows + deleteOwn + commit + answer
-	deleteOwn  = `DELETE l FROM ` + chosenRow + ` WHERE ` + isOwn + `;`
+	releaseSQL = begin + chooseWhere + isOwn + andLock + `
+SELECT UTC_TIMESTAMP(6), ` + packed + ` INTO @now, @rows FROM ` + withPlaces + `;` + deleteOwn + commit + answer
+	deleteOwn = `DELETE l FROM ` + claimedRows + chosenKey + ` AND ` + isOwn + `;`
 
 	// finishSQL is releaseSQL, but first gives the rows whose hold is not over to the other owner. c.ttl is the hold. A
 	// row that is finished already stays as it is.
-	finishSQL = begin + chooseWhere + isOwn + ` AND (c.other <> c.owner OR l.expires <= UTC_TIMESTAMP(6))` + andLock + `
-UPDATE ` + chosenRow + ` SET l.owner = UNHEX(c.other), l.renewed = {now}, l.expires = LEAST(l.acquired, {now}) + INTERVAL c.ttl MICROSECOND
-	WHERE l.expires > {now} AND l.acquired + INTERVAL c.ttl MICROSECOND > {now};` + readRows + deleteOwn + commit + answer
+	finishSQL = begin + chooseWhere + isOwn + ` AND (c.other <> c.owner OR l.expires <= UTC_TIMESTAMP(6))` + andLock + readClock + `
+UPDATE ` + claimedRows + ` SET l.owner = UNHEX(c.other), l.renewed = {now}, l.expires = LEAST(l.acquired, {now}) + INTERVAL c.ttl MICROSECOND` +
+		chosenKey + ` AND l.expires > {now} AND l.acquired + INTERVAL c.ttl MICROSECOND > {now};` + readRows + deleteOwn + commit + answer
 
-	breakSQL = begin + chooseWhere + isOwn + andLock + `
-UPDATE ` + chosenRow + ` SET l.owner = UNHEX(c.other) WHERE l.expires > {now};` + readRows + commit + answer
+	breakSQL = begin + chooseWhere + isOwn + andLock + readClock + `
+UPDATE ` + claimedRows + ` SET l.owner = UNHEX(c.other)` + chosenKey + ` AND l.expires > {now};` + readRows + commit + answer
 
 	// sweepSQL finds expired rows without locks, and deletes those that it can lock. It answers whether there may be more.
 	sweepSQL = `SET ` + begin + `SELECT CONCAT('[', GROUP_CONCAT('["', HEX(name), '"]'), ']'), COUNT(*) = {batch} INTO @claims, @more
 	FROM (SELECT name FROM {table} WHERE expires <= UTC_TIMESTAMP(6) LIMIT {batch}) AS expired;` +
-		chooseWhere + `l.expires <= UTC_TIMESTAMP(6)` + forUpdate + `SKIP LOCKED;
-DELETE l FROM ` + chosenRow + `;` + commit + `SELECT @more AND @chosen IS NOT NULL`
+		chooseWhere + `l.expires <= UTC_TIMESTAMP(6))` + forUpdate + `SKIP LOCKED;
+DELETE l FROM ` + claimedRows + chosenKey + `;` + commit + `SELECT @more AND @chosen IS NOT NULL`
 )
 
 // Reads.
@@ -163,42 +165,3 @@ const (
 	pageSQL = primaryOnly + `; SELECT UTC_TIMESTAMP(6), l.name, ` + packedRow + ` FROM {table} AS l FORCE INDEX (PRIMARY)
 	WHERE l.name >= @first AND l.name < @end ORDER BY l.name LIMIT {batch}`
 )
-
-// columns are the elements of a claim in @claims. other is its Predecessor, or the owner that it leaves behind. The
-// lengths are those of the table's columns, in hex.
-var columns = []struct{ name, kind string }{
-	{"name", "VARCHAR(1200) CHARSET ascii"}, {"place", "VARCHAR(1200) CHARSET ascii"},
-	{"owner", "VARCHAR(768) CHARSET ascii"}, {"other", "VARCHAR(768) CHARSET ascii"}, {"note", "VARCHAR(6144) CHARSET ascii"},
-	{"ttl", "BIGINT"}, {"waited", "BIGINT"},
-}
-
-// claimsFor returns the claims as a table c, with the columns that a statement uses. Each column costs the server time.
-func claimsFor(statement string) string {
-	list := []string{"i FOR ORDINALITY"}
-	for i, c := range columns {
-		if strings.Contains(statement, "c."+c.name) {
-			list = append(list, fmt.Sprintf("%s %s PATH '$[%d]'", c.name, c.kind, i))
-		}
-	}
-	return "JSON_TABLE(@claims, '$[*]' COLUMNS (" + strings.Join(list, ", ") + ")) AS c"
-}
-
-// fill replaces the placeholders in a text, and those in the pairs of more.
-func (t table) fill(sql string, more ...string) string {
-	statements := strings.SplitAfter(sql, ";")
-	for i, s := range statements {
-		statements[i] = strings.ReplaceAll(s, "{claims}", claimsFor(s))
-	}
-	return strings.NewReplacer(append(more, "{table}", t.String(), "{tokens}", t.tokens().String(),
-		"{now}", "CAST(@now AS DATETIME(6))", "{batch}", fmt.Sprint(store.MaxBatch),
-		"{live place}", fmt.Sprint("TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), p.expires) BETWEEN 1 AND ", store.PlaceTTL.Microseconds()),
-	)...).Replace(strings.Join(statements, ""))
-}
-
-// text is a text for one table in two versions: one skips the rows that another session has locked, and the other waits
-// for them, for a second.
-type text struct{ skipping, waiting string }
-
-func (t table) text(sql string) text {
-	return text{skipping: t.fill(sql, "{skip locked}", "SKIP LOCKED"), waiting: t.fill(sql, "{skip locked}", "")}
-}

@@ -22,8 +22,8 @@ type Store struct {
 	inserts, turns, takeovers, passes *write // grants
 	nexts, laters                     *write // places
 	releases, finishes                *write
-	renewals                          text   // they never wait for other calls
-	get                               string // getSQL
+	renewals, lockedRenewal           text // they never wait for other calls
+	get                               text // getSQL
 
 	sweeper sweep.Sweeper
 	watch   watch.Watch
@@ -74,7 +74,7 @@ func open(address string, cfg Config, connect func(*mysqldsn.Address) driver.Con
 	}
 	openNode := func(at *mysqldsn.Address, pool sqlpool.Config) node {
 		pool.Engine, pool.Table = engine, t.String()
-		return node{sqlpool.Open(connect(at), pool), t.fill(lookSQL)}
+		return node{sqlpool.Open(connect(at), pool), t.text(lookSQL)}
 	}
 	primary := openNode(at, sqlpool.Config{MaxConns: cfg.MaxConns})
 	s := newStore(primary.Pool, t)
@@ -101,7 +101,7 @@ func open(address string, cfg Config, connect func(*mysqldsn.Address) driver.Con
 }
 
 func newStore(pool *sqlpool.Pool, t table) *Store {
-	s := &Store{pool: pool, table: t, renewals: t.text(renewSQL), get: t.fill(getSQL)}
+	s := &Store{pool: pool, table: t, renewals: t.skipping(renewSQL), lockedRenewal: t.waiting(renewSQL), get: t.text(getSQL)}
 	s.inserts = s.newWrite("acquire", sqlpool.Ordinary, insertSQL, nil)
 	s.turns = s.newWrite("acquire", sqlpool.Ordinary, turnSQL, nil)
 	s.takeovers = s.newWrite("acquire", sqlpool.Ordinary, takeSQL, mayTake)

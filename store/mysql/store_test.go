@@ -73,7 +73,9 @@ func TestLargestClaimsShareStatements(t *testing.T) {
 func TestAnswerThatTheServerHasCutIsNoLoss(t *testing.T) {
 	h := newHome(t)
 	held, _ := h.grant(h.open(), "job")
-	s := h.closing(mysql.OpenRewriting(h.url(), mysql.Config{}, func(text string) string { return "SET group_concat_max_len = 4;" + text }))
+	s := h.closing(mysql.OpenRewriting(h.url(), mysql.Config{}, func(text string) string {
+		return strings.Replace(text, "@chosen, @rows", "@chosen, LEFT(@rows, 40)", 1)
+	}))
 	require.ErrorIs(t, one(s.Renew(t.Context(), []store.Claim{held})), store.ErrUnclear)
 }
 

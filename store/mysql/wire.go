@@ -3,6 +3,7 @@ package mysql
 import (
 	"database/sql"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,17 +31,23 @@ func newRequest(claims []store.Claim) request {
 }
 
 // with returns a text that begins with the claims, in the order of [columns].
-func (q request) with(text string) string {
-	b := append(make([]byte, 0, len(text)+256*len(q.claims)), "SET @claims = '["...)
+func (q request) with(t text) string {
+	if len(q.claims) == 1 {
+		const variables = "SET @name = X'%x', @place = X'%x', @owner = X'%x', @other = X'%x', @note = X'%x', @ttl = %d, @waited = %d, "
+		return string(appendClaim(nil, variables, &q.claims[0])) + t.one
+	}
+	b := append(make([]byte, 0, len(t.many)+256*len(q.claims)), "SET @claims = '["...)
 	for n, i := range q.order {
 		if n > 0 {
 			b = append(b, ',')
 		}
-		c := &q.claims[i]
-		b = fmt.Appendf(b, `["%x","%x","%x","%x","%x",%d,%d]`,
-			c.Name, c.Place(), c.Owner, c.Predecessor, c.Metadata, c.TTL.Microseconds(), max(0, c.Waited.Microseconds()))
+		b = appendClaim(b, `["%x","%x","%x","%x","%x",%d,%d]`, &q.claims[i])
 	}
-	return string(append(append(b, "]', "...), text...))
+	return string(append(append(b, "]', "...), t.many...))
+}
+
+func appendClaim(b []byte, format string, c *store.Claim) []byte {
+	return fmt.Appendf(b, format, c.Name, c.Place(), c.Owner, c.Predecessor, c.Metadata, c.TTL.Microseconds(), max(0, c.Waited.Microseconds()))
 }
 
 // reply is what a text says about one claim.
@@ -55,11 +62,12 @@ type reply struct {
 func (q request) scan(rows *sql.Rows) ([]reply, error) {
 	var now time.Time
 	var token uint64
-	var chosen, packed sql.NullString
+	var chosen sql.NullString
+	var packed sql.RawBytes
 	if err := rows.Scan((*clock)(&now), &token, &chosen, &packed); err != nil {
 		return nil, err
 	}
-	replies, err := q.unpack(packed.String, now)
+	replies, err := q.unpack(packed, now)
 	if err != nil || !chosen.Valid {
 		return replies, err
 	}
@@ -82,20 +90,23 @@ func (q request) indexOf(ordinal string) (int, error) {
 	return q.order[n-1], nil
 }
 
-// unpack reads "number|row|place/" for each claim. The server cuts a long text without an error, and a missing row would
-// look like a lost lease. So each claim must be there.
-func (q request) unpack(packed string, now time.Time) ([]reply, error) {
-	if strings.Count(packed, "/") != len(q.claims) {
+// unpack reads a JSON object with "row|place" for the number of each claim. The server may cut or drop a long text
+// without an error, and a missing row would look like a lost lease. So each claim must be there.
+func (q request) unpack(packed []byte, now time.Time) ([]reply, error) {
+	rows := make(map[string]string, len(q.claims))
+	if json.Unmarshal(packed, &rows) != nil || len(rows) != len(q.claims) {
 		return nil, sqlpool.ErrNoAnswer
 	}
 	replies := make([]reply, len(q.claims))
-	for one := range strings.SplitSeq(strings.TrimSuffix(packed, "/"), "/") {
-		ordinal, both, _ := strings.Cut(one, "|")
+	for ordinal, both := range rows {
 		i, err := q.indexOf(ordinal)
 		if err != nil {
 			return nil, err
 		}
-		row, place, _ := strings.Cut(both, "|")
+		row, place, whole := strings.Cut(both, "|")
+		if !whole {
+			return nil, sqlpool.ErrNoAnswer
+		}
 		r := &replies[i]
 		r.now = now
 		if r.row, err = unpackRow(q.claims[i].Name, row, now); err != nil {

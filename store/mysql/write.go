@@ -12,19 +12,19 @@ import (
 // write is a text that the callers who wait for the server share. It skips locked rows, so no caller waits for the row of
 // another. Only a claim that was skipped waits for its row, alone, and within a limit of its own.
 type write struct {
-	text      text
-	operation *sqlpool.Operation[store.Claim, reply]
+	skipping, waiting text
+	operation         *sqlpool.Operation[store.Claim, reply]
 
 	// due reports whether the text should have chosen a claim with these rows. If it is nil, no claim waits.
 	due func(store.Claim, reply) bool
 }
 
 func (s *Store) newWrite(op string, priority sqlpool.Priority, sql string, due func(store.Claim, reply) bool) *write {
-	w := &write{text: s.table.text(sql), due: due}
+	w := &write{skipping: s.table.skipping(sql), waiting: s.table.waiting(sql), due: due}
 	w.operation = sqlpool.NewOperation(s.pool, sqlpool.Statements[store.Claim, reply]{
 		Op: op, Priority: priority, Name: sqlpool.NameOfClaim,
-		One:  func(c store.Claim) sqlpool.Exchange[reply] { return exchange(w.text.skipping, c) },
-		Many: func(claims []store.Claim) sqlpool.Exchange[reply] { return exchange(w.text.skipping, claims...) },
+		One:  func(c store.Claim) sqlpool.Exchange[reply] { return exchange(w.skipping, c) },
+		Many: func(claims []store.Claim) sqlpool.Exchange[reply] { return exchange(w.skipping, claims...) },
 	})
 	return w
 }
@@ -33,15 +33,15 @@ func (s *Store) newWrite(op string, priority sqlpool.Priority, sql string, due f
 func (w *write) do(ctx context.Context, c store.Claim) (reply, error) {
 	r, err := w.operation.Do(ctx, c)
 	if err == nil && !r.chosen && w.due != nil && w.due(c, r) {
-		return w.operation.AwaitRow(ctx, exchange(w.text.waiting, c))
+		return w.operation.AwaitRow(ctx, exchange(w.waiting, c))
 	}
 	return r, err
 }
 
-func exchange(text string, claims ...store.Claim) sqlpool.Exchange[reply] {
+func exchange(t text, claims ...store.Claim) sqlpool.Exchange[reply] {
 	q := newRequest(claims)
 	return sqlpool.Exchange[reply]{
-		SQL: func(time.Duration) string { return q.with(text) },
+		SQL: func(time.Duration) string { return q.with(t) },
 		Scan: func(rows *sql.Rows, answers []*reply) error {
 			replies, err := q.scan(rows)
 			for i := range replies {
@@ -53,9 +53,9 @@ func exchange(text string, claims ...store.Claim) sqlpool.Exchange[reply] {
 }
 
 // send sends a text for some claims, without sharing it.
-func (s *Store) send(ctx context.Context, call sqlpool.Call, text string, claims ...store.Claim) (replies []reply, err error) {
+func (s *Store) send(ctx context.Context, call sqlpool.Call, t text, claims ...store.Claim) (replies []reply, err error) {
 	q := newRequest(claims)
-	call.SQL = q.with(text)
+	call.SQL = q.with(t)
 	err = s.pool.Query(ctx, call, func() {}, func(rows *sql.Rows) (err error) {
 		replies, err = q.scan(rows)
 		return err
