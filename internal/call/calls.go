@@ -19,12 +19,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"strings"
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/backoff"
-	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -135,90 +133,6 @@ func ownRow(op string, row store.Lease, claim store.Claim) error {
 		return nil
 	}
 	return unclear(op, fmt.Errorf("the store has a bug: it reports success to %q with the row of %q", claim.Owner, row.Owner))
-}
-
-// maxParting is how long a call may continue after its caller's context has ended. A store that honours its context
-// uses this time to report whether the statement was sent.
-const maxParting = 25 * time.Millisecond
-
-// do makes one call on a separate goroutine, and waits for the answer until the limit.
-func do[T any](ctx context.Context, in *hungCallLimiter, op string, limit time.Duration,
-	send func(context.Context) (T, error), late func(T, error),
-) (none T, _ error) {
-	if ctx.Err() != nil {
-		return none, notSent(op, errwrap.ContextError(ctx))
-	}
-	began := time.Now()
-	// The store's context ends a little before the limit. Then a store that honours its context can still answer by
-	// itself, and its answer says best whether the statement was applied.
-	limited := error(limitError(limit))
-	storeCtx, cancel := context.WithTimeoutCause(ctx, limit-limit/10, limited)
-	defer cancel()
-	if !in.enter(storeCtx) {
-		return none, notSent(op, fmt.Errorf("%w: %w", errCrowded, ended(ctx, storeCtx)))
-	}
-
-	type answer struct {
-		value T
-		err   error
-	}
-	answers, left := make(chan answer), make(chan struct{}) // unbuffered: each answer is either taken or late
-	go func() {
-		var a answer
-		returned := false
-		defer func() { // runs even if the store panics or ends the goroutine
-			if p := recover(); p != nil {
-				a.err = unclear(op, &PanicError{Value: p, Stack: debug.Stack()})
-			} else if !returned {
-				a.err = unclear(op, errExit)
-			}
-			select {
-			case answers <- a:
-			case <-left:
-				in.change(0, -1) // before late, because late may make a call too
-				if late != nil {
-					late(a.value, a.err)
-				}
-			}
-		}()
-		if storeCtx.Err() != nil { // on a busy machine the caller may have left before this goroutine ran
-			a.err = notSent(op, ended(ctx, storeCtx))
-		} else if a.value, a.err = send(storeCtx); a.err != nil {
-			a.err = translate(ctx, storeCtx, op, a.err)
-		}
-		returned = true
-	}()
-
-	select {
-	case a := <-answers: // the usual case needs no second timer
-		in.change(-1, 0)
-		return a.value, a.err
-	case <-storeCtx.Done():
-	}
-	over := time.NewTimer(limit - time.Since(began))
-	defer over.Stop()
-	select {
-	case a := <-answers:
-		in.change(-1, 0)
-		return a.value, a.err
-	case <-over.C:
-	case <-ctx.Done():
-		parting := time.NewTimer(min(maxParting, limit/10))
-		defer parting.Stop()
-		select {
-		case a := <-answers:
-			in.change(-1, 0)
-			return a.value, a.err
-		case <-over.C:
-		case <-parting.C:
-		}
-	}
-	in.change(-1, +1)
-	close(left)
-	if ctx.Err() != nil {
-		limited = errwrap.ContextError(ctx)
-	}
-	return none, unclear(op, fmt.Errorf("%w: %w", ErrAbandoned, limited))
 }
 
 // Replicas makes the calls of one client to the replicas of its store. They are a separate kind.
