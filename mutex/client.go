@@ -152,6 +152,7 @@ func (t *tasks) start(f func()) {
 	t.add()
 	go func() {
 		defer t.done()
+		call.GrowStack()
 		f()
 	}()
 }

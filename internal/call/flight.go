@@ -59,6 +59,7 @@ func do[T any](ctx context.Context, in *hungCallLimiter, op string, limit time.D
 
 // run calls the store.
 func (f *flight[T]) run() {
+	GrowStack()
 	returned := false
 	defer func() { // runs even if the store panics or ends the goroutine
 		if p := recover(); p != nil {
