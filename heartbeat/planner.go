@@ -18,6 +18,7 @@ import (
 // which the machine was suspended.
 type planner struct {
 	groups [64]*group     // by ⌊log2 R⌋; nil if the group never had members
+	size   int            // how many leases they have together
 	random func() float64 // returns a number in [0, 1)
 }
 
@@ -77,6 +78,7 @@ func (p *planner) add(s *schedule, sent time.Duration) {
 	g := *slot
 	s.group, s.index = g, len(g.members)
 	g.members = append(g.members, s)
+	p.size++
 	s.renewed, s.due = sent, sent+s.interval
 	p.fit(s)
 }
@@ -92,10 +94,20 @@ func (p *planner) remove(s *schedule) {
 	g.members[last] = nil
 	g.members = g.members[:last]
 	s.group = nil
+	p.size--
 	s.gone.Store(true)
 	if last == 0 {
 		g.round, g.retry = never, never
 	}
+}
+
+func (p *planner) all() (all []*schedule) {
+	for _, g := range p.groups {
+		if g != nil {
+			all = append(all, g.members...)
+		}
+	}
+	return all
 }
 
 // next returns the rounds to send now, and when to call next again.

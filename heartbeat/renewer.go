@@ -62,7 +62,6 @@ type Renewer struct {
 
 	mu      sync.Mutex // never held across a call to the store, or a report
 	closed  bool
-	leases  map[*lease]struct{}
 	plan    planner
 	timer   *time.Timer   // nil before the first lease
 	wake    time.Duration // the time to which the timer is set; never: it is stopped
@@ -73,7 +72,7 @@ type Renewer struct {
 func New(st store.Store) *Renewer {
 	r := &Renewer{
 		calls: call.New(st), confirmer: call.ConfirmerOf(st),
-		leases: map[*lease]struct{}{}, plan: planner{random: rand.Float64}, wake: never,
+		plan: planner{random: rand.Float64}, wake: never,
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r
@@ -119,10 +118,9 @@ func (r *Renewer) add(l *lease) error {
 	if l.clock = r.clock; r.replicas != nil {
 		l.replicas = r.replicas.Follow(l, l.schedule.interval, l.trust.Span)
 	}
-	if len(r.leases) == 0 {
+	if r.plan.size == 0 {
 		r.unwatch = r.clock.Watch(l.entry.Margin, r.reschedule)
 	}
-	r.leases[l] = struct{}{}
 	r.plan.add(&l.schedule, l.trust.Confirmed.Boot())
 	if r.plan.wake() < r.wake {
 		r.startDue()
@@ -134,7 +132,7 @@ func (r *Renewer) add(l *lease) error {
 func (r *Renewer) remove(l *lease) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_, found := r.leases[l]
+	found := l.schedule.group != nil
 	if found {
 		r.drop(l)
 	}
@@ -143,12 +141,11 @@ func (r *Renewer) remove(l *lease) bool {
 
 // drop is remove with mu held.
 func (r *Renewer) drop(l *lease) {
-	delete(r.leases, l)
 	r.plan.remove(&l.schedule)
 	if l.replicas != nil {
 		l.replicas.Stop()
 	}
-	if len(r.leases) == 0 {
+	if r.plan.size == 0 {
 		r.wake = never
 		r.timer.Stop()
 		r.unwatch()
@@ -160,8 +157,8 @@ func (r *Renewer) reschedule() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.clock.Now()
-	for l := range r.leases {
-		r.plan.reschedule(&l.schedule, now.Boot(), l.Remaining())
+	for _, s := range r.plan.all() {
+		r.plan.reschedule(s, now.Boot(), s.lease.Remaining())
 	}
 	r.startDue()
 }
@@ -171,8 +168,8 @@ func (r *Renewer) reschedule() {
 func (r *Renewer) Close(ctx context.Context) error {
 	r.mu.Lock()
 	r.closed = true
-	for l := range r.leases {
-		r.drop(l)
+	for _, s := range r.plan.all() {
+		r.drop(s.lease)
 	}
 	r.mu.Unlock()
 	r.replicas.Close()
