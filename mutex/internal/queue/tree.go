@@ -60,8 +60,13 @@ func (n *node) summary() summary {
 // search returns the first caller with whom the summary of the callers so far is enough, or nil, and the summary of those
 // in front of it. Once enough is true, further callers must not make it false.
 func (n *node) search(enough func(summary) bool) (_ *Caller, front summary) {
-	if all := n.summary(); n == nil || !enough(all) {
-		return nil, all
+	switch {
+	case n == nil:
+		return nil, summary{}
+	case !enough(n.sum):
+		return nil, n.sum
+	case n.sum.callers == 1:
+		return n.caller, summary{}
 	}
 	for {
 		left := front.plus(n.left.summary())

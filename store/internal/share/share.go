@@ -47,6 +47,8 @@ type Queue[R, A any] struct {
 	// connection may be dead. It grows up to twentyfold on a slow server. Zero means never.
 	Overdue time.Duration
 
+	unused sync.Pool // of *caller
+
 	mu      sync.Mutex
 	waiting list.List       // of *caller, in order of arrival
 	senders []*caller[R, A] // in order of their start
@@ -61,7 +63,7 @@ type caller[R, A any] struct {
 	element *list.Element // nil once it has left Queue.waiting; guarded by Queue.mu
 	taken   int           // the requests in its statement; 0 until it has a connection; guarded by Queue.mu
 
-	// ready is closed when the caller has become a sender, or has its answer. Then it may read the fields below.
+	// ready gets one value when the caller has become a sender, or has its answer. Then it may read the fields below.
 	ready   chan struct{}
 	started time.Time // when it became a sender; zero if another caller has sent its request
 	answer  *A        // nil with an error
@@ -74,7 +76,7 @@ type caller[R, A any] struct {
 // whatever happens to ctx. So no request is sent after its Do has returned, and a release that follows cannot overtake
 // it here.
 func (q *Queue[R, A]) Do(ctx context.Context, request R) (none A, _ error) {
-	c := &caller[R, A]{ctx: ctx, request: request, ready: make(chan struct{})}
+	c := q.newCaller(ctx, request)
 	q.mu.Lock()
 	c.element = q.waiting.PushBack(c)
 	q.admit()
@@ -95,10 +97,22 @@ func (q *Queue[R, A]) Do(ctx context.Context, request R) (none A, _ error) {
 		}
 		q.send(c)
 	}
-	if c.err != nil {
-		return none, c.err
+	answer, err := c.answer, c.err
+	*c = caller[R, A]{ready: c.ready} // it has left all lists, and ready is empty
+	q.unused.Put(c)
+	if err != nil {
+		return none, err
 	}
-	return *c.answer, nil
+	return *answer, nil
+}
+
+func (q *Queue[R, A]) newCaller(ctx context.Context, request R) *caller[R, A] {
+	c, ok := q.unused.Get().(*caller[R, A])
+	if !ok {
+		c = &caller[R, A]{ready: make(chan struct{}, 1)}
+	}
+	c.ctx, c.request = ctx, request
+	return c
 }
 
 // leave removes a caller, and reports whether it was still waiting.
@@ -134,7 +148,7 @@ func (q *Queue[R, A]) admit() {
 		q.remove(c)
 		c.started = time.Now()
 		q.senders = append(q.senders, c)
-		close(c.ready)
+		c.ready <- struct{}{}
 	}
 	if q.timer != nil {
 		q.timer.Stop()
@@ -186,7 +200,7 @@ func (q *Queue[R, A]) send(sender *caller[R, A]) {
 			} else {
 				c.err = q.errorFor(c, sender, err)
 			}
-			close(c.ready)
+			c.ready <- struct{}{}
 		}
 	}()
 	answers, err = q.Send(sender.ctx, func() []R {
