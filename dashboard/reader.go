@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -17,7 +18,7 @@ const (
 	maxRows     = 200
 	maxReadings = 2 // at once: the store's connections are there for locks
 	shareFor    = time.Second
-	readLimit   = 5 * time.Second
+	readLimit   = call.ReadLimit
 )
 
 var errSilent = fmt.Errorf("no answer for %v", readLimit)

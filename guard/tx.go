@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -88,7 +89,7 @@ func (g *Guard) DoTx(db *sql.DB, fn func(ctx context.Context, tx *sql.Tx) error)
 
 // maxCommit is how long a commit may continue after the guard's context has ended. A primary waits up to 10 s for a
 // synchronous secondary that does not answer, and delays the renewals of the lock during this time.
-const maxCommit = 15 * time.Second
+const maxCommit = call.Silence
 
 // maxRollback is how long DoTx waits for a rollback. It can take minutes, or never end if fn has left rows open.
 const maxRollback = 3 * time.Second

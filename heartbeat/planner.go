@@ -58,8 +58,6 @@ const (
 	manyTimeouts = 4
 )
 
-var retryPauses = backoff.Policy{Min: 25 * time.Millisecond, Max: time.Second}
-
 // round is a set of leases of one group to renew now. Either all of them are due, or all are retries.
 type round []dueLease
 
@@ -250,7 +248,7 @@ func (s *schedule) fail(now time.Duration, f failure, random float64) {
 		s.giveUp(now)
 		return
 	}
-	pause := min(retryPauses.Delay(s.failures), s.interval)
+	pause := min(backoff.Retries.Delay(s.failures), s.interval)
 	s.failures++
 	if f.timedOut {
 		s.timeouts++

@@ -16,7 +16,7 @@ import (
 )
 
 // pauses are the pauses after terms that ended early. They keep a process whose work fails from leading all the time.
-var pauses = backoff.Policy{Min: time.Second, Max: time.Minute}
+var pauses = backoff.Restarts
 
 // Run waits until this process leads, calls lead, and steps down when lead returns. Then it waits again. lead must stop
 // when its context ends, because another process may lead soon after that.

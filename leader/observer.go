@@ -49,10 +49,7 @@ type reading struct {
 	stale time.Time // from then on callers need a new reading
 }
 
-const (
-	readEvery = time.Second
-	readLimit = 5 * time.Second
-)
+const readEvery = time.Second
 
 // NewObserver returns an observer of the lock with this name. The store must be a [store.Inspector], as all stores of
 // this module are. An error has the class [store.ErrInvalid] or [store.ErrMisconfigured].
@@ -131,7 +128,7 @@ func (o *Observer) read(ctx context.Context, r *reading) {
 
 // term asks the store who leads.
 func (o *Observer) term(ctx context.Context) (Term, error) {
-	row, err := o.calls.Get(ctx, readLimit, o.store, o.name)
+	row, err := o.calls.Get(ctx, call.ReadLimit, o.store, o.name)
 	switch {
 	case errors.Is(err, store.ErrNotFound):
 		return Term{}, nil
@@ -139,7 +136,7 @@ func (o *Observer) term(ctx context.Context) (Term, error) {
 		return Term{}, err
 	}
 	if o.replicas != nil && row.Owner != o.confirmed {
-		if shown, err := o.replicas.Confirm(ctx, readLimit, []store.Lease{row}); shown[0].IsZero() {
+		if shown, err := o.replicas.Confirm(ctx, call.ReadLimit, []store.Lease{row}); shown[0].IsZero() {
 			return Term{}, err
 		}
 		o.confirmed = row.Owner

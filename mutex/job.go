@@ -124,7 +124,7 @@ func (c *Client) begin(ctx context.Context, name string, set *Set, o options, t 
 func waitForStore(ctx context.Context, until time.Time, err error, attempt func(context.Context) error) error {
 	limited, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
-	for n := 0; backoff.Sleep(limited, backoff.Jitter(jobs.Retries.Delay(n))); n++ {
+	for n := 0; backoff.Sleep(limited, backoff.Jitter(backoff.Retries.Delay(n))); n++ {
 		next := attempt(limited)
 		if next == nil || limited.Err() == nil && !errors.Is(next, ErrUnavailable) {
 			return next

@@ -22,8 +22,6 @@ type releaseListener struct {
 	retry    time.Time // when the pause after the last failure is over
 }
 
-var listenPauses = backoff.Policy{Min: time.Second, Max: time.Minute}
-
 // listen starts listening for q, unless it is on already. It is called with mu held, each time that the store refuses
 // the name to waiting callers; so it also starts again after a failure.
 func (c *Client) listen(q waitQueue) {
@@ -47,7 +45,7 @@ func (c *Client) runListener(ctx context.Context) {
 		return // a newer call may be listening by now
 	}
 	c.stopListening() // waiters ask more often now
-	c.listener.retry = time.Now().Add(listenPauses.Delay(c.listener.failures))
+	c.listener.retry = time.Now().Add(backoff.Restarts.Delay(c.listener.failures))
 	c.listener.failures++
 }
 

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/internal/tenure"
 )
 
@@ -19,7 +20,8 @@ type storeWatch struct {
 }
 
 const (
-	maxRepair = 5 * time.Minute // how long callers wait for the repair of a store that has worked
+	// maxRepair is how long callers wait for the repair of a store that has worked: until then it counts as an outage.
+	maxRepair = servererr.MaxOutage
 	warnEvery = maxRepair / 5
 )
 

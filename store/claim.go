@@ -45,8 +45,8 @@ const (
 	maxOwner    = 128
 	maxMetadata = 1024
 
-	nonceBytes  = 10 // 80 random bits
-	nonceUnits  = 16 // … in base32
+	nonceBytes  = 10                 // 80 random bits
+	nonceUnits  = nonceBytes * 8 / 5 // … in base32
 	maxInstance = maxOwner - 1 - nonceUnits
 
 	minTTL = time.Millisecond

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aaravsoft/leasehold/store/internal/again"
+	"github.com/aaravsoft/leasehold/internal/again"
 )
 
 // Decision is the result of [Decide]: what to write, and what to answer.

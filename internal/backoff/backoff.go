@@ -15,6 +15,12 @@ type Policy struct {
 	Factor   float64 // by which each pause is longer than the one before; zero means 2
 }
 
+// Retries are the pauses before a call to the store is repeated.
+var Retries = Policy{Min: 25 * time.Millisecond, Max: time.Second}
+
+// Restarts are the pauses before work that should have lasted is started again.
+var Restarts = Policy{Min: time.Second, Max: time.Minute}
+
 // Delay returns pause number n, counted from zero.
 func (p Policy) Delay(n int) time.Duration {
 	return time.Duration(min(float64(p.Min)*math.Pow(cmp.Or(p.Factor, 2), float64(n)), float64(p.Max)))

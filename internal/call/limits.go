@@ -5,6 +5,13 @@ import "time"
 // MaxLimit is the longest that any caller waits for one call to the store.
 const MaxLimit = 10 * time.Second
 
+// Silence is how long a statement that was sent may go without an answer. It is longer than any caller waits, and than
+// the 10 s for which a primary waits for a synchronous replica by default. A driver would wait for ever.
+const Silence = 15 * time.Second
+
+// ReadLimit is the time limit of a read for somebody who only watches locks.
+const ReadLimit = 5 * time.Second
+
 // MinLimit is the shortest limit that is worth a call.
 const MinLimit = 10 * time.Millisecond
 

@@ -8,8 +8,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/backoff"
 	"github.com/aaravsoft/leasehold/internal/humanize"
+	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -21,10 +21,7 @@ type Store interface {
 
 // longestOutage is how long a run waits for the store at most: to begin, or to be recorded. Without a limit, the runs of
 // a job with a hold of days would pile up.
-const longestOutage = 5 * time.Minute
-
-// Retries are the pauses between its attempts.
-var Retries = backoff.Policy{Min: 100 * time.Millisecond, Max: time.Second}
+const longestOutage = servererr.MaxOutage
 
 // StoreWait returns how long a run with this minimum hold waits for a store that is not available. Another instance may
 // have reached the store at once, so the wait must end well before that one's hold does. The other half of the hold is

@@ -158,6 +158,6 @@ func (r *Recorder) try(l *lane, e *entry) error {
 		if last || !errors.Is(err, store.ErrUnavailable) {
 			return err
 		}
-		backoff.Sleep(r.cfg.Open, backoff.Jitter(Retries.Delay(n)))
+		backoff.Sleep(r.cfg.Open, backoff.Jitter(backoff.Retries.Delay(n)))
 	}
 }

@@ -39,8 +39,6 @@ func (s *Store) get(ctx context.Context, name string) (store.Lease, error) {
 	return answer(s.rows[name], s.now()), nil
 }
 
-const pageSize = 100
-
 // page is an [inspect.Pager].
 func (s *Store) page(ctx context.Context, prefix, after string) (page []store.Lease, more bool, err error) {
 	if err := ended(ctx, "list"); err != nil {
@@ -57,10 +55,10 @@ func (s *Store) page(ctx context.Context, prefix, after string) (page []store.Le
 	}
 	slices.Sort(names)
 	now := s.now()
-	for _, name := range names[:min(len(names), pageSize)] {
+	for _, name := range names[:min(len(names), inspect.PageSize)] {
 		page = append(page, answer(s.rows[name], now))
 	}
-	return page, len(page) == pageSize, nil
+	return page, len(page) == inspect.PageSize, nil
 }
 
 func (s *Store) breakRow(ctx context.Context, c store.Claim) (store.Lease, error) {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/sweep"
 )
 
 // Store is a [store.Store] with all optional interfaces of package store, except those for replicas and diagnosis.
@@ -165,11 +166,9 @@ func (s *Store) put(row store.Lease) {
 // now returns the time on the store's clock. It has no monotonic reading, like the time from a database.
 func (s *Store) now() time.Time { return time.Now().Round(0).UTC().Add(s.offset) }
 
-const sweepEvery = 30 * time.Second
-
 // sweep deletes expired rows. Otherwise rows whose names are never used again would stay for ever.
 func (s *Store) sweep(now time.Time) {
-	if time.Since(s.swept) < sweepEvery {
+	if time.Since(s.swept) < sweep.Every {
 		return
 	}
 	s.swept = time.Now()

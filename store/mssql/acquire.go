@@ -8,11 +8,9 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/server"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
-
-// acquireAttempts is the maximum number of attempts of one Acquire, if the row changes hands during each batch.
-const acquireAttempts = 10
 
 var errChanged = errors.New("another session has changed the row during the call")
 
@@ -47,7 +45,7 @@ func (s *Store) acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 			s.sweeper.Start(s.sweep)
 			s.pool.Held(c)
 			return a.row, nil
-		case a.wrote && a.row.Owner != c.Owner, attempts == acquireAttempts: // a refusal would say that nothing was written
+		case a.wrote && a.row.Owner != c.Owner, attempts == server.AcquireAttempts: // a refusal would say that nothing was written
 			return store.Lease{}, overtaken("acquire")
 		case d.Refusal != nil:
 			s.sweeper.Start(s.sweep)

@@ -9,6 +9,7 @@ import (
 
 	mssqldb "github.com/microsoft/go-mssqldb"
 
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/server"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
@@ -72,7 +73,7 @@ func (s *Store) Fence(ctx context.Context, tx any, grant store.Lease) error {
 }
 
 // maxFence is how long Fence waits for an answer.
-const maxFence = 10 * time.Second
+const maxFence = call.MaxLimit
 
 // check sends the statement. If the transaction has a query whose rows are neither read nor closed, the driver waits for
 // ever, whatever the context says. The goroutine and the connection are lost then. So a harmless statement comes first:

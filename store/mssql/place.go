@@ -5,8 +5,8 @@ import (
 	"database/sql"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/again"
 	"github.com/aaravsoft/leasehold/store"
-	"github.com/aaravsoft/leasehold/store/internal/again"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 

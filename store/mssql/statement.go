@@ -1,5 +1,7 @@
 package mssql
 
+import "github.com/aaravsoft/leasehold/store/internal/sweep"
+
 // columns lists the table's columns, in the order of every answer (see row.go).
 const columns = `LeaseName, OwnerInstanceId, AcquiredAtUtc, RenewedAtUtc, ExpiresAtUtc, Metadata`
 
@@ -227,7 +229,7 @@ DELETE l FROM @expired AS e INNER LOOP JOIN {table} AS l WITH (READPAST, READCOM
 SELECT CASE WHEN @@ROWCOUNT >= 100 THEN 1 ELSE 0 END;`
 
 	// sweepRows is far below the 5,000 locks at which the server would lock the whole table.
-	sweepRows = 1000
+	sweepRows = sweep.Rows
 
 	collationSQL = settingsSQL + `SELECT collation_name, ` + variantSQL + `
 FROM sys.columns WHERE object_id = OBJECT_ID(@p1) AND name = N'LeaseName';`

@@ -6,8 +6,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/aaravsoft/leasehold/internal/again"
 	"github.com/aaravsoft/leasehold/store"
-	"github.com/aaravsoft/leasehold/store/internal/again"
+	"github.com/aaravsoft/leasehold/store/internal/sweep"
 )
 
 // Acquire implements [store.Store]. Concurrent calls share a statement. A claim needs one of its own only to wait for a
@@ -90,11 +91,10 @@ func (s *Store) acquireAlone(ctx context.Context, c store.Claim, timeout time.Du
 
 // sweep deletes some expired rows. Errors do not matter, because there will be another sweep.
 func (s *Store) sweep(ctx context.Context) (more bool) {
-	const most = 2000
 	deleted := 0
-	err := s.pool.query(ctx, call{op: "sweep", other: true, ends: true, planned: true, sql: s.sql.sweep, args: []any{most}},
+	err := s.pool.query(ctx, call{op: "sweep", other: true, ends: true, planned: true, sql: s.sql.sweep, args: []any{sweep.Rows}},
 		func(rows pgx.Rows) error { return rows.Scan(&deleted) })
-	return err == nil && deleted == most
+	return err == nil && deleted == sweep.Rows
 }
 
 // attempt is the answer of a statement to a claim that asks for a name.

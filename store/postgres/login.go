@@ -18,10 +18,7 @@ const (
 	// loginLimit is the time for a login to one address. If the connection string names several hosts, a login gets only
 	// slowLogin at first: then an attempt to acquire has time for a second host if the first one is dead.
 	loginLimit = 15 * time.Second
-	slowLogin  = 3 * time.Second
-
-	// maxAge is when a connection is replaced, since roles and routes change.
-	maxAge = 10 * time.Minute
+	slowLogin  = dial.SlowLogin
 
 	// recent is how long a successful login shows that the server accepts new ones.
 	recent = time.Minute

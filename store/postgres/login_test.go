@@ -7,6 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
 // TestLoginLimit checks the time that a login to one host may take.
@@ -18,7 +20,7 @@ func TestLoginLimit(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			cfg, err := pgxpool.ParseConfig(dsn)
 			require.NoError(t, err)
-			l := &logins{life: t.Context(), maxAge: maxAge}
+			l := &logins{life: t.Context(), maxAge: dial.MaxAge}
 			l.configure(cfg)
 			limit := func() time.Duration {
 				c := cfg.ConnConfig.Copy()

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	calls "github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
@@ -26,7 +27,7 @@ const (
 	idleFor  = 2 * time.Minute // a job that runs every minute finds its connections again
 
 	// silence is how long a call waits for its answer. It is longer than any attempt, so no caller is still waiting.
-	silence = 12 * time.Second
+	silence = calls.MaxLimit * 6 / 5
 )
 
 // pool is a connection pool, with what the operations need to use it.
@@ -122,7 +123,7 @@ func open(at *address, size int32, writes bool, t table) (_ *pool, err error) {
 	if c.ConnectTimeout == 0 { // the connection string sets none
 		dialer.Timeout = slowLogin // for a host that does not answer at all: a name may have several addresses
 	}
-	p.logins = &logins{life: p.life, maxAge: maxAge, open: func() int32 { return p.Stat().TotalConns() }}
+	p.logins = &logins{life: p.life, maxAge: dial.MaxAge, open: func() int32 { return p.Stat().TotalConns() }}
 	p.logins.configure(cfg)
 	at.readSecretsAtLogin(cfg)
 	p.waiters = newWaiters(func() (*pgxpool.Conn, error) { return p.Acquire(p.life) }, (*pgxpool.Conn).Release)

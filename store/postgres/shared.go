@@ -11,15 +11,7 @@ import (
 	"github.com/aaravsoft/leasehold/store/internal/share"
 )
 
-const (
-	// slots is the number of shared statements of one kind in flight: one can run while the other waits for the disk or
-	// the network.
-	slots = 2
-
-	// briefly is how long a shared statement may keep other calls waiting: for another session's commit, or for its own
-	// answer on a fast server.
-	briefly = 50 * time.Millisecond
-)
+const briefly = share.Briefly
 
 // queues are where calls wait for a statement, by its kind.
 type queues struct {
@@ -58,7 +50,7 @@ func acquireStatement(sql string, timeout time.Duration) claimStatement {
 // claimQueue returns the queue in which claims share a statement.
 func (s *Store) claimQueue(statement claimStatement) *share.Queue[store.Claim, attempt] {
 	return &share.Queue[store.Claim, attempt]{
-		Op: "acquire", Key: nameOf, Slots: slots, Overdue: briefly,
+		Op: "acquire", Key: nameOf, Slots: share.Slots, Overdue: briefly,
 		Send: func(ctx context.Context, take func() []store.Claim) ([]attempt, error) {
 			var claims []store.Claim
 			answers, err := s.sendClaims(ctx, statement, func() []store.Claim { claims = take(); return claims })
@@ -106,7 +98,7 @@ func (s *Store) sendClaims(ctx context.Context, statement claimStatement, take f
 // gets the state in fallback.
 func (b *batch) share(sql, fallback string) *share.Queue[store.Claim, outcome] {
 	return &share.Queue[store.Claim, outcome]{
-		Op: b.op, Key: nameOf, Slots: slots, Overdue: briefly,
+		Op: b.op, Key: nameOf, Slots: share.Slots, Overdue: briefly,
 		Send: func(ctx context.Context, take func() []store.Claim) ([]outcome, error) {
 			var claims []store.Claim
 			outcomes, err := b.send(ctx, sql, briefly, func() []store.Claim { claims = take(); return claims })

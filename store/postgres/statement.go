@@ -4,8 +4,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/aaravsoft/leasehold/internal/again"
 	"github.com/aaravsoft/leasehold/store"
-	"github.com/aaravsoft/leasehold/store/internal/again"
+	"github.com/aaravsoft/leasehold/store/internal/inspect"
 )
 
 // Every statement takes one round trip and one transaction. These rules hold for all of them:
@@ -103,7 +104,7 @@ const (
 	// listSQL reads a page of names from a prefix on, in the order of their bytes. The caller stops where the prefix
 	// ends: as a filter, it could make the last page read the rest of the table.
 	listSQL = `SELECT clock_timestamp(), {columns} FROM {table} WHERE name > $1 COLLATE "C" AND name >= $2 COLLATE "C"
-ORDER BY name COLLATE "C" LIMIT 100`
+ORDER BY name COLLATE "C" LIMIT {page size}`
 
 	breakSQL = `UPDATE {table} SET owner = $3 FROM (SELECT clock_timestamp() AS now, {durable}) AS clock
 WHERE name = $1 AND owner = $2 AND expires > clock.now RETURNING clock.now, {columns}`
@@ -169,6 +170,7 @@ var fragments = strings.NewReplacer(
 	"{shortest pause}", interval(again.Shortest), "{longest pause}", interval(again.Longest),
 	"{pause limit}", interval(again.Limit), "{steps}", strconv.Itoa(again.Steps),
 	"{done}", literal(store.Finished+"/"),
+	"{page size}", strconv.Itoa(inspect.PageSize),
 	"{places}", literal(placePrefix),
 	"{place ttl}", interval(store.PlaceTTL), "{place renew}", interval(store.PlaceRenew),
 )

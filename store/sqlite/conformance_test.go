@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/inspect"
 	"github.com/aaravsoft/leasehold/store/storetest"
 )
 
@@ -17,7 +18,7 @@ func TestConformance(t *testing.T) {
 		Second: func(t *testing.T, first store.Store) store.Store {
 			return openStore(t, first.(*Store).path, systemClock())
 		},
-		PageSize: pageSize,
+		PageSize: inspect.PageSize,
 		Begin:    func(t *testing.T, st store.Store) *sql.Tx { return begin(t, application(t, st.(*Store).path)) },
 	})
 }
@@ -41,6 +42,6 @@ func TestConformanceOfTheWallClock(t *testing.T) {
 		StepClock: func(_ *testing.T, st store.Store, d time.Duration) { clocks[st].step(d) },
 		Exact:     true,
 		Rounds:    5,
-		PageSize:  pageSize,
+		PageSize:  inspect.PageSize,
 	})
 }

@@ -37,16 +37,14 @@ func (s *Store) get(ctx context.Context, name string) (store.Lease, error) {
 	return found[0].lease(now), nil
 }
 
-const pageSize = 100
-
 // page is an [inspect.Pager]. SQLite compares names by their bytes, which is the required order.
 func (s *Store) page(ctx context.Context, prefix, after string) (page []store.Lease, more bool, err error) {
 	from := max(prefix, after+"\x00") // the next possible name
-	found, now, err := s.read(ctx, "list", func(c *conn) ([]row, error) { return rows(c.page, from, pageSize) })
+	found, now, err := s.read(ctx, "list", func(c *conn) ([]row, error) { return rows(c.page, from, inspect.PageSize) })
 	for _, r := range found {
 		page = append(page, r.lease(now))
 	}
-	return page, len(page) == pageSize && strings.HasPrefix(page[pageSize-1].Name, prefix), err
+	return page, len(page) == inspect.PageSize && strings.HasPrefix(page[inspect.PageSize-1].Name, prefix), err
 }
 
 func (s *Store) breakRow(ctx context.Context, c store.Claim) (broken store.Lease, err error) {

@@ -2,16 +2,12 @@ package sqlite
 
 import (
 	"context"
-	"time"
 
-	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/sweep"
 )
 
-const (
-	sweepEvery = 30 * time.Second
-	sweepMost  = 2 * store.MaxBatch // rows that a call deletes: more than one transaction can grant
-	sweepRows  = 4 * sweepMost      // rows that it reads: expiries have no index, and renewals wait meanwhile
-)
+// sweepReads is how many rows a call reads: expiries have no index, and renewals wait meanwhile.
+const sweepReads = 4 * sweep.Rows
 
 // nameRange is the names after one name, up to and including another.
 type nameRange struct{ after, last string }
@@ -22,7 +18,7 @@ const afterAllNames = "\xff" // UTF-8 has no such byte
 // Acquire and in the same call, so it does not wait, and ignores errors. If rows are left, the next Acquire goes on.
 func (s *Store) sweep(c *conn) {
 	now := s.clock()
-	if since := now.sub(s.swept); len(s.unswept) == 0 && (since < 0 || since >= sweepEvery) {
+	if since := now.sub(s.swept); len(s.unswept) == 0 && (since < 0 || since >= sweep.Every) {
 		// Many processes take only one lock. They must not all read the same part of a large table.
 		s.swept, s.unswept = now, []nameRange{{s.claimed, afterAllNames}, {"", s.claimed}}
 	}
@@ -55,7 +51,7 @@ func (s *Store) nextExpired(c *conn, now reading) (names []string, _ error) {
 				names = append(names, name)
 			}
 			read++
-			rest.after, enough = name, read == sweepRows || len(names) == sweepMost
+			rest.after, enough = name, read == sweepReads || len(names) == sweep.Rows
 			return !enough
 		})
 		if enough {

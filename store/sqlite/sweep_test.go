@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/sweep"
 )
 
 // names returns the names of all rows in the file.
@@ -48,13 +49,13 @@ func TestSweep(t *testing.T) {
 			grant(t, s, claim("one", time.Hour))
 			assert.Equal(t, []string{"dead 9000", "one"}, names(t, s), "the first acquire sweeps, and live rows stay")
 
-			fill(t, s, 0, 2*sweepMost+1, clock.read())
-			clock.pass(sweepEvery - 1)
+			fill(t, s, 0, 2*sweep.Rows+1, clock.read())
+			clock.pass(sweep.Every - 1)
 			grant(t, s, claim("two", time.Hour))
-			assert.Len(t, names(t, s), 2*sweepMost+4, "no sweep before the interval is over")
+			assert.Len(t, names(t, s), 2*sweep.Rows+4, "no sweep before the interval is over")
 			clock.pass(1)
 			grant(t, s, claim("three", time.Hour))
-			assert.Len(t, names(t, s), sweepMost+5, "one call deletes only some rows")
+			assert.Len(t, names(t, s), sweep.Rows+5, "one call deletes only some rows")
 			_, err := s.Acquire(t.Context(), claim("three", time.Hour))
 			assert.Error(t, err, "a refused acquire sweeps too")
 			assert.Len(t, names(t, s), 5, "the next call goes on at once")
@@ -108,7 +109,7 @@ func TestSweepThatFails(t *testing.T) {
 func TestSweepOfALargeTableTakesSeveralCalls(t *testing.T) {
 	clock := newFakeClock("a")
 	s := openStore(t, newPath(t), clock.read)
-	fill(t, s, 0, sweepRows+3, clock.read().add(time.Hour))
+	fill(t, s, 0, sweepReads+3, clock.read().add(time.Hour))
 	fill(t, s, 100, 102, clock.read())
 
 	grant(t, s, claim("dead 0100 and a half", time.Hour))

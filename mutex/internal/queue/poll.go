@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/again"
 	"github.com/aaravsoft/leasehold/internal/backoff"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -18,20 +19,16 @@ type poll struct {
 }
 
 const (
-	minBackoff = 25 * time.Millisecond
-	maxBackoff = time.Second
-	maxAgain   = 15 * time.Second      // even if the store says later
-	aimJitter  = 20 * time.Millisecond // after a holder's expiry
+	maxAgain  = again.Limit           // even if the store says later
+	aimJitter = 20 * time.Millisecond // after a holder's expiry
 
 	// The process that is next in line asks after a quarter of the time for which the name has been held.
 	minNext = 20 * time.Millisecond
-	maxNext = 125 * time.Millisecond
+	maxNext = again.LongestNext
 
 	// notifiedNext is used instead if the store reports releases: often enough to keep the place in line.
-	notifiedNext = 400 * time.Millisecond
+	notifiedNext = store.PlaceTTL / 2
 )
-
-var pauses = backoff.Policy{Min: minBackoff, Max: maxBackoff}
 
 func (p *poll) refused(now, sent time.Time, why *store.HeldError, notified bool) {
 	by, before := why.Lease, p.isNext
@@ -64,7 +61,7 @@ func (p *poll) refused(now, sent time.Time, why *store.HeldError, notified bool)
 }
 
 // FarBack reports whether a refusal shows that many processes have waited longer. Releases do not concern this one yet.
-func FarBack(why *store.HeldError) bool { return !why.Next && why.Again > maxBackoff }
+func FarBack(why *store.HeldError) bool { return !why.Next && why.Again > again.Longest }
 
 func (p *poll) failed(now time.Time, after time.Duration) {
 	p.owner, p.isNext = "", false
@@ -74,14 +71,12 @@ func (p *poll) failed(now time.Time, after time.Duration) {
 // wait returns the next of the growing pauses.
 func (p *poll) wait() time.Duration {
 	p.waits++
-	return backoff.Jitter(pauses.Delay(p.waits - 1))
+	return backoff.Jitter(backoff.Retries.Delay(p.waits - 1))
 }
 
 const (
-	maxPass      = time.Second // after passing the name from caller to caller for this long …
-	fairShare    = 20          // … the process pauses for 1/20 of that time
-	minFairPause = 50 * time.Millisecond
-	maxFairPause = time.Second
+	maxPass   = time.Second // after passing the name from caller to caller for this long …
+	fairShare = 20          // … the process pauses for 1/20 of that time
 )
 
 // fairPause returns how long a process leaves a released name free, if it has passed it from caller to caller since
@@ -95,5 +90,5 @@ func fairPause(pass *time.Time, now time.Time) time.Duration {
 		return 0
 	}
 	*pass = time.Time{}
-	return min(max(passed/fairShare, minFairPause), maxFairPause)
+	return min(passed/fairShare, backoff.Retries.Max) // by then each waiting process has asked
 }

@@ -13,6 +13,7 @@ package queue
 import (
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/backoff"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -242,7 +243,7 @@ func (q *Queue) Failed(now time.Time, after time.Duration) {
 func (q *Queue) Postponed(now time.Time, after time.Duration) {
 	q.state = idle
 	if after <= 0 {
-		after = minBackoff
+		after = backoff.Retries.Min
 	}
 	q.poll.askAt, q.poll.isNext = now.Add(after), false
 }

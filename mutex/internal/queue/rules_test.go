@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/backoff"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -224,7 +225,7 @@ func TestPolls(t *testing.T) {
 		}
 		why := held(time.Hour, time.Hour)
 		why.Lease.Owner = "third"
-		require.Less(t, pause(q, why), minBackoff)
+		require.Less(t, pause(q, why), backoff.Retries.Min)
 	})
 
 	t.Run("a refusal without the time left", func(t *testing.T) {
@@ -232,13 +233,13 @@ func TestPolls(t *testing.T) {
 		for range 10 {
 			q.Refused(start, start, &store.HeldError{})
 		}
-		require.GreaterOrEqual(t, q.poll.askAt, at(maxBackoff/2))
+		require.GreaterOrEqual(t, q.poll.askAt, at(backoff.Retries.Max/2))
 	})
 
 	t.Run("no answer", func(t *testing.T) {
 		q := &Queue{}
 		q.Failed(start, 0)
-		require.Less(t, q.poll.askAt, at(minBackoff))
+		require.Less(t, q.poll.askAt, at(backoff.Retries.Min))
 		q.Failed(start, 10*time.Second)
 		require.Equal(t, at(10*time.Second), q.poll.askAt)
 	})

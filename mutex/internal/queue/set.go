@@ -234,7 +234,7 @@ func (s *Set) Failed(now time.Time, b *Bid, after time.Duration) {
 
 // Postponed follows Failed or SurveyFailed if the breaker did not let the request through. It knows best when to ask again.
 func (s *Set) Postponed(now time.Time, after time.Duration) {
-	s.paused = now.Add(cmp.Or(after, minBackoff))
+	s.paused = now.Add(cmp.Or(after, backoff.Retries.Min))
 }
 
 // Cancelled reports that a request has ended without an answer, because a plan said so.
@@ -263,7 +263,7 @@ func (s *Set) FailedForGood(b *Bid) []*Caller {
 
 func (s *Set) pause(now time.Time, least time.Duration) {
 	if !now.Before(s.paused) { // requests that fail together count once
-		s.paused = now.Add(max(backoff.Jitter(pauses.Delay(s.failures)), least))
+		s.paused = now.Add(max(backoff.Jitter(backoff.Retries.Delay(s.failures)), least))
 		s.failures++
 	}
 	s.search.free, s.search.released, s.search.hits, s.search.at = nil, nil, 0, now

@@ -9,6 +9,15 @@ import (
 	"time"
 )
 
+// The limits of the connections of all pools.
+const (
+	// SlowLogin is when a login may be one to a dead node, so that another one is worth a try.
+	SlowLogin = 3 * time.Second
+
+	// MaxAge is when a connection is replaced, since tokens, routes and roles change.
+	MaxAge = 10 * time.Minute
+)
+
 // keepAlive is how often an idle connection is tested.
 const keepAlive = 30 * time.Second
 

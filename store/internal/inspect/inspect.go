@@ -9,6 +9,9 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
+// PageSize is how many rows a [Pager] reads, unless its store has a reason for another number.
+const PageSize = 100
+
 // Get implements Get of a [store.Inspector]. read returns the row under a name, or the zero Lease.
 func Get(ctx context.Context, name string, read func(context.Context, string) (store.Lease, error)) (row store.Lease, err error) {
 	if err := store.ValidateName(name); err != nil {

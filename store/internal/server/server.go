@@ -16,6 +16,9 @@ import (
 	"github.com/aaravsoft/leasehold/store/internal/sweep"
 )
 
+// AcquireAttempts is how often one Acquire tries, if the row changes hands during each attempt.
+const AcquireAttempts = 10
+
 // ReplicaConns is the number of connections to a replica.
 const ReplicaConns = 4
 

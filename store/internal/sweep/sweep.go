@@ -6,14 +6,21 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/aaravsoft/leasehold/internal/call"
+	"github.com/aaravsoft/leasehold/store"
 )
 
+// The limits of the sweeps of all stores.
 const (
-	every = 30 * time.Second
-	limit = 10 * time.Second
+	// Every is the least time from one sweep to the next.
+	Every = 30 * time.Second
+
+	// Rows is how many rows one step deletes: more than one statement can grant.
+	Rows = 2 * store.MaxBatch
 )
 
-// Sweeper starts at most one sweep at a time, and at most one every 30 seconds. The zero value is ready to use.
+// Sweeper starts at most one sweep at a time, and at most one in [Every]. The zero value is ready to use.
 type Sweeper struct {
 	mu      sync.Mutex
 	next    time.Time
@@ -24,7 +31,7 @@ type Sweeper struct {
 }
 
 // Start begins a sweep on another goroutine, if one is due. The sweep calls deleteSome until it reports that no more rows
-// are left, so rows go as fast as they come. The context of each call ends after 10 seconds, or with Stop.
+// are left, so rows go as fast as they come. The context of each call ends after [call.MaxLimit], or with Stop.
 func (s *Sweeper) Start(deleteSome func(context.Context) (more bool)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -33,11 +40,11 @@ func (s *Sweeper) Start(deleteSome func(context.Context) (more bool)) {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s.next, s.running, s.cancel = now.Add(every), true, cancel
+	s.next, s.running, s.cancel = now.Add(Every), true, cancel
 	s.wait.Go(func() {
 		defer cancel()
 		for more := true; more && ctx.Err() == nil; {
-			step, stop := context.WithTimeout(ctx, limit)
+			step, stop := context.WithTimeout(ctx, call.MaxLimit)
 			more = deleteSome(step)
 			stop()
 		}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/aaravsoft/leasehold/internal/call"
 )
 
 func TestSweeper(t *testing.T) {
@@ -21,30 +23,30 @@ func TestSweeper(t *testing.T) {
 			return sweeps
 		}
 		assert.Equal(t, 1, start(sweep))
-		time.Sleep(every - time.Nanosecond)
+		time.Sleep(Every - time.Nanosecond)
 		assert.Equal(t, 1, start(sweep), "the last one was less than 30 seconds ago")
 		time.Sleep(time.Nanosecond)
 		assert.Equal(t, 2, start(sweep))
 
-		time.Sleep(every)
+		time.Sleep(Every)
 		hang := make(chan struct{})
 		start(func(ctx context.Context) {
 			<-ctx.Done() // at the time limit
 			<-hang
 		})
-		time.Sleep(every)
+		time.Sleep(Every)
 		assert.Equal(t, 2, start(sweep), "another one is still running")
 		close(hang)
 		synctest.Wait()
 		assert.Equal(t, 3, start(sweep))
 
-		time.Sleep(every)
+		time.Sleep(Every)
 		start(func(ctx context.Context) { <-ctx.Done() })
 		began := time.Now()
 		s.Stop()
 		s.Wait()
 		assert.Zero(t, time.Since(began), "Stop ends a running sweep")
-		time.Sleep(every)
+		time.Sleep(Every)
 		assert.Equal(t, 3, start(sweep), "Stop prevents later sweeps")
 	})
 }
@@ -55,7 +57,7 @@ func TestSweepGoesOnWhileRowsAreLeft(t *testing.T) {
 		var s Sweeper
 		steps := 0
 		s.Start(func(ctx context.Context) bool {
-			time.Sleep(limit - 1)
+			time.Sleep(call.MaxLimit - 1)
 			assert.NoError(t, ctx.Err(), "each step has its own time limit")
 			if steps++; steps == 5 {
 				s.Stop()

@@ -4,13 +4,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/again"
 	"github.com/aaravsoft/leasehold/store"
 )
 
 // A name is read after a twentieth of the time for which it has been held, within these limits.
 const (
 	shortest = 2 * time.Millisecond
-	longest  = 125 * time.Millisecond
+	longest  = again.LongestNext // the reads replace the requests of the claim
 )
 
 // schedule says when each name is read. It has no clock.

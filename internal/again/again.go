@@ -1,4 +1,4 @@
-// Package again defines when a waiting claim that is not next should ask again (rule S16 of package store).
+// Package again defines when a waiting claim should ask again (rule S16 of package store).
 package again
 
 import "time"
@@ -8,6 +8,9 @@ const (
 	Shortest = 100 * time.Millisecond // the pause after short holds
 	Longest  = time.Second            // the pause of a single claim after long holds
 	Limit    = 15 * time.Second       // the longest wait, reached with about a hundred waiting claims
+
+	// LongestNext is the longest pause of the claim that is next, if nothing tells it of a release.
+	LongestNext = 125 * time.Millisecond
 
 	// Steps is the number of claims that may ask during one pause. So many together ask at most that much more often than one.
 	Steps = 7
