@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sony/gobreaker/v2"
@@ -66,6 +67,9 @@ type Store struct {
 	cb        *gobreaker.TwoStepCircuitBreaker[any]
 	callbacks callback.Queue
 
+	created  time.Time
+	answered atomic.Int64 // the age at which an acquisition was last answered, in time or late
+
 	notes notes
 }
 
@@ -103,7 +107,7 @@ func New(inner store.Store, cfg Config) (*Store, error) {
 	cfg.Failures = cmp.Or(cfg.Failures, 5)
 	cfg.Span = cmp.Or(cfg.Span, 250*time.Millisecond)
 	cfg.OpenFor = max(cmp.Or(cfg.OpenFor, time.Second), time.Millisecond)
-	s := &Store{inner: inner, cfg: cfg}
+	s := &Store{inner: inner, cfg: cfg, created: time.Now()}
 	s.openFor = time.Duration(float64(cfg.OpenFor) * (0.8 + 0.4*rand.Float64()))
 	s.cb = gobreaker.NewTwoStepCircuitBreaker[any](gobreaker.Settings{
 		MaxRequests:   1,
@@ -207,7 +211,11 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 	report := s.watch(ctx, done, true)
 	defer report(errNeutral) // a panic says nothing about the store
 	lease, err := s.inner.Acquire(ctx, c)
-	report(verdict(ctx, err))
+	v := verdict(ctx, err)
+	if v == nil {
+		s.answered.Store(int64(s.age()))
+	}
+	report(v)
 	return lease, err
 }
 
@@ -292,11 +300,14 @@ var errNeutral = errors.New("says nothing about the store")
 // that a hanging probe does not block the next one. successes says whether a success counts.
 func (s *Store) watch(ctx context.Context, done func(error), successes bool) (report func(error)) {
 	var once sync.Once
+	began := s.age()
 	settle := func(verdict error) {
 		once.Do(func() {
 			switch {
 			case verdict == nil && !successes:
 				verdict = errNeutral
+			case errors.Is(verdict, store.ErrLimit) && time.Duration(s.answered.Load()) > (began+s.age())/2:
+				verdict = errNeutral // the store has answered others in the second half of this call: it is overloaded, not down
 			case verdict != nil && !errors.Is(verdict, errNeutral):
 				s.notes.Lock()
 				s.notes.last = verdict
@@ -314,6 +325,8 @@ func (s *Store) watch(ctx context.Context, done func(error), successes bool) (re
 		settle(verdict)
 	}
 }
+
+func (s *Store) age() time.Duration { return time.Since(s.created) }
 
 // crowded counts a call, and reports whether more than Failures have begun within a millisecond. If the store hangs, the
 // first ones are enough to show it. So the others count when they return, which costs much less.

@@ -127,6 +127,24 @@ func TestBreaker(t *testing.T) {
 		require.Equal(t, breaker.Open, phase)
 	})
 
+	bubble(t, "a store that answers too late is not down", func(t *testing.T) {
+		r := newRig(t, breaker.Config{})
+		var calls sync.WaitGroup
+		acquire := func() {
+			ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, store.ErrLimit)
+			defer cancel()
+			_, _ = r.b.Acquire(ctx, claim("a/b"))
+		}
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Delay: 1150 * time.Millisecond})
+		for range 50 {
+			calls.Go(acquire)
+			time.Sleep(100 * time.Millisecond)
+		}
+		calls.Wait()
+		synctest.Wait()
+		require.Empty(t, r.seen)
+	})
+
 	bubble(t, "BRK-01 a refusal is a success", func(t *testing.T) {
 		r := newRig(t, breaker.Config{})
 		_, err := r.mem.Acquire(t.Context(), claim("other/1"))

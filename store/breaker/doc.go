@@ -8,7 +8,8 @@
 //
 // A failure is an error of class [store.ErrUnavailable], or a call that reached its time limit, so that its context
 // ended with [store.ErrLimit]. Held, lost and busy are answers of a healthy store. Bad input, a misconfiguration, and a
-// caller who left say nothing about the store.
+// caller who left say nothing about the store. Neither does a call that reached its limit while acquisitions were still being
+// answered: that store is overloaded, not down.
 //
 // The breaker opens after Failures failures in a row, if they span at least Span. After a failover each idle connection
 // of a pool fails once, all at about the same time, and that is not an outage.
