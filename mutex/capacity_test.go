@@ -68,6 +68,22 @@ func (s *server) Survey(_ context.Context, names []string) (store.Survey, error)
 	return s.mem.Survey(s.execute(), names)
 }
 
+// pooled is a server with a few connections for acquisitions. A call that waits for one ends with its context.
+type pooled struct {
+	*server
+	connections chan struct{}
+}
+
+func (p pooled) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
+	select {
+	case p.connections <- struct{}{}:
+		defer func() { <-p.connections }()
+		return p.server.Acquire(ctx, c)
+	case <-ctx.Done():
+		return store.Lease{}, downError(ctx.Err())
+	}
+}
+
 // replicated is a server with a replica that is behind by lag.
 type replicated struct {
 	*server

@@ -66,10 +66,10 @@ func (l *waitList) cleanUp(t *tenure.Tenure, within time.Duration, done func()) 
 // lastAnswer returns why the store has not granted the lock. That is out of date if a request has been in flight since
 // asked, for longer than limit.
 func (l *waitList) lastAnswer(asked time.Time, limit time.Duration) error {
-	switch {
-	case l.overloaded():
-		return errOverloaded
-	case l.last == nil, !asked.IsZero() && time.Since(asked) >= limit:
+	if err := l.keptBack(); err != nil {
+		return err
+	}
+	if l.last == nil || !asked.IsZero() && time.Since(asked) >= limit {
 		return &store.UnavailableError{Op: "acquire", Err: errNoAnswer}
 	}
 	return l.last

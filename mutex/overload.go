@@ -15,13 +15,13 @@ import (
 
 // admission is the shell around the client's [gate.Gate].
 type admission struct {
-	door      door
-	leastTime atomic.Int64 // the latest [gate.Gate.LeastTime]
+	door   door
+	full   atomic.Uint32 // the latest [gate.Gate.Full]
+	warned atomic.Int64  // when the log last said that callers are turned away, in Unix nanoseconds
 
 	// Client.mu guards these:
 	gate.Gate
-	probe  *time.Timer // runs while tickets wait
-	warned bool        // since tickets began to wait, the log has said that callers are turned away
+	probe *time.Timer // runs while tickets wait
 }
 
 // door is locked before Client.mu by callers who come or leave. So at most one of them waits for that mutex, and answers
@@ -55,12 +55,16 @@ func (d *door) unlock() {
 // turnAway reports whether a new caller has no chance to be served in time. Such a caller joins no queue: under overload
 // the processor is scarce too, and waiting in vain would take it from those who can be served.
 func (c *Client) turnAway(ctx context.Context, wait time.Duration) bool {
-	least := time.Duration(c.gate.leastTime.Load()) + gate.Ample(time.Duration(c.gate.door.waited.Load()))
-	if least == 0 {
+	full, atDoor := gate.Full(c.gate.full.Load()), time.Duration(c.gate.door.waited.Load())
+	if full == 0 && atDoor == 0 {
 		return false
 	}
 	deadline, limited := ctx.Deadline()
-	if (!limited || time.Until(deadline) >= least) && (wait < 0 || wait >= least-maxGrace) {
+	left := time.Until(deadline)
+	if wait >= 0 && (!limited || wait < left-maxGrace) {
+		left, limited = max(wait+maxGrace, wait), true // the sum may overflow
+	}
+	if !limited || !full.For(left) && left >= gate.Ample(atDoor) {
 		return false
 	}
 	backoff.Sleep(ctx, gate.Slack) // or a caller that tries again in a loop would add to the overload
@@ -87,26 +91,36 @@ func (c *Client) measure(r gate.Request, a tenure.Answer) {
 		c.gate.Answered(time.Now(), r, gate.Granted, took)
 	case tenure.Refused:
 		c.gate.Answered(time.Now(), r, gate.Refused, took)
-	default: // an error says nothing about the store's queue
+	default:
+		if a.Kind == tenure.Failed && (errors.Is(a.Err, context.Canceled) || errors.Is(a.Err, store.ErrLimit)) {
+			c.gate.Unanswered(time.Now(), took)
+		}
 	}
 }
 
-// beginRelease counts a release at the gate, until makeRoom.
+// beginRelease counts a release at the gate, until endRelease.
 func (c *Client) beginRelease() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.gate.Release()
 }
 
-// makeRoom reports that a request or a release is over, and lets others go. Called with Client.mu held.
+// endRelease lets others go. Called with Client.mu held.
+func (c *Client) endRelease() {
+	c.gate.Released()
+	c.openGate()
+}
+
+// makeRoom reports that a request is over, and lets others go. Called with Client.mu held.
 func (c *Client) makeRoom() {
 	c.gate.End()
-	if c.gate.Waiting() > 0 {
-		c.openGate()
-	}
+	c.openGate()
 }
 
 func (c *Client) openGate() {
+	if c.gate.Waiting() == 0 {
+		return
+	}
 	now := time.Now()
 	for t := c.gate.Next(now); t != nil; t = c.gate.Next(now) {
 		t.Wake()
@@ -118,11 +132,11 @@ func (c *Client) openGate() {
 // request in flight may ever be answered.
 func (c *Client) followGate() {
 	g := &c.gate
-	g.leastTime.Store(int64(g.LeastTime()))
 	switch waiting := g.Waiting() > 0; {
 	case !waiting && g.probe != nil:
 		g.probe.Stop()
-		g.probe, g.warned = nil, false
+		g.probe = nil
+		g.full.Store(0)
 	case waiting && g.probe == nil:
 		var probe *time.Timer
 		probe = time.AfterFunc(g.UntilProbe(time.Now()), func() {
@@ -133,31 +147,35 @@ func (c *Client) followGate() {
 			}
 		})
 		g.probe = probe
+	case waiting:
+		g.full.Store(uint32(g.Full(time.Now())))
 	}
 }
 
 var errOverloaded = &store.UnavailableError{Op: "acquire", Err: store.ErrOverloaded}
 
-// overloaded reports whether the gate is the reason why the callers have no lock. An answer of the store says more, unless
+// keptBack returns an error if the gate is the reason why the callers have no lock. An answer of the store says more, unless
 // the gate has kept the next request back for long.
-func (l *waitList) overloaded() bool {
-	return l.client.gate.Delays(time.Now(), &l.ticket) || l.last == nil && l.ticket.Waits()
+func (l *waitList) keptBack() error {
+	switch g := &l.client.gate; {
+	case !l.ticket.Waits(), l.last != nil && !g.Delays(time.Now(), &l.ticket):
+		return nil
+	case !g.Silent():
+		return errOverloaded
+	case errors.Is(l.last, ErrUnavailable): // it says more about the outage
+		return nil
+	}
+	return &store.UnavailableError{Op: "acquire", Err: errNoAnswer}
 }
 
-// reportOverload reports a caller that was turned away. The log gets one warning for each overload.
+// reportOverload reports a caller that was turned away. The log gets a warning from time to time.
 func (c *Client) reportOverload(name string, started time.Time, err error) {
 	if !c.events.wants(evRefused) || !errors.Is(err, store.ErrOverloaded) {
 		return
 	}
 	c.events.emit(evRefused, Event{Name: name, Waited: time.Since(started), Err: errOverloaded})
-	if log := c.cfg.Logger; log != nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if waiting := c.gate.Waiting(); waiting > 0 && !c.gate.warned {
-			c.gate.warned = true
-			c.events.call(func() {
-				log.Warn("leasehold: the store is overloaded, and callers are turned away", "waiting", waiting)
-			})
-		}
+	now, last := time.Now().UnixNano(), c.gate.warned.Load()
+	if log := c.cfg.Logger; log != nil && time.Duration(now-last).Abs() >= warnEvery && c.gate.warned.CompareAndSwap(last, now) {
+		c.events.call(func() { log.Warn("leasehold: the store is overloaded, and callers are turned away") })
 	}
 }

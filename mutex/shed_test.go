@@ -61,15 +61,20 @@ type traffic struct {
 }
 
 func newTraffic(t *testing.T, lag time.Duration, cfg Config, r request) *traffic {
+	return trafficOn(t, cfg, r, func(s *server) store.Store {
+		if lag > 0 {
+			return replicated{s, lag}
+		}
+		return s
+	})
+}
+
+func trafficOn(t *testing.T, cfg Config, r request, wrap func(*server) store.Store) *traffic {
 	tr := &traffic{rig: newRig(t), request: r}
 	tr.server = &server{mem: tr.mem, cost: callCost, delay: time.Millisecond}
-	var st store.Store = tr.server
-	if lag > 0 {
-		st = replicated{tr.server, lag}
-	}
 	cfg.TTL = 9 * time.Second
 	cfg.Hooks.Breaker = func(s breaker.State) { t.Errorf("the breaker is %v", s.Phase) }
-	tr.client = tr.on(st, cfg)
+	tr.client = tr.on(wrap(tr.server), cfg)
 	tr.held = mustLock(t, tr.client, "held")
 	tr.start = time.Now()
 	return tr
@@ -204,6 +209,53 @@ func TestOverloadEndsWithItsCause(t *testing.T) {
 	}
 }
 
+func TestServedRateIsSteady(t *testing.T) {
+	bubble(t, "twice the capacity", func(t *testing.T) {
+		tr := newTraffic(t, 0, Config{}, within(time.Second, ownName))
+		tr.offer(2*capacity, 8)
+		tr.end()
+		for second := 2; second < 8; second++ {
+			require.InDelta(t, capacity, tr.served[second].Load(), capacity/10, "second %d", second)
+		}
+	})
+}
+
+func TestOverloadWithoutAnswers(t *testing.T) {
+	bubble(t, "after a pause each request would leave the pool's queue just before its turn", func(t *testing.T) {
+		tr := trafficOn(t, Config{}, within(time.Second, ownName), func(s *server) store.Store { return pooled{s, make(chan struct{}, 6)} })
+		tr.server.set(callCost, 40*time.Millisecond)
+		tr.server.pause(2 * time.Second)
+		tr.offer(3*capacity, 9)
+		tr.end()
+		require.Greater(t, tr.rate(6, 9), capacity*8/10)
+	})
+	bubble(t, "a silent store is not called overloaded", func(t *testing.T) {
+		r := newRig(t)
+		r.faults.Add(faultstore.Fault{Ops: faultstore.All, HangBefore: true})
+		c := r.client(Config{})
+		var callers sync.WaitGroup
+		for n := range 200 {
+			callers.Go(func() {
+				_, cancel, err := within(time.Second, ownName)(c, n)
+				cancel()
+				assert.ErrorIs(t, err, ErrUnavailable)
+				assert.NotErrorIs(t, err, ErrOverloaded)
+			})
+			time.Sleep(20 * time.Millisecond)
+		}
+		callers.Wait()
+	})
+	bubble(t, "a first burst on a very slow store opens no breaker", func(t *testing.T) {
+		tr := newTraffic(t, 0, Config{}, within(time.Second, ownName))
+		require.NoError(t, tr.held.Unlock()) // this server would let its renewals wait behind the burst
+		tr.server.set(5*callCost, time.Millisecond)
+		tr.offer(4*capacity, 1)
+		tr.offer(capacity/10, 9)
+		tr.callers.Wait()
+		require.GreaterOrEqual(t, tr.rate(7, 9), capacity/10)
+	})
+}
+
 func TestSlowNetworkIsNoOverload(t *testing.T) {
 	const rate = 400
 	bubble(t, "answers suddenly take 250 ms", func(t *testing.T) {
@@ -266,6 +318,23 @@ func TestOverloadStarvesNobody(t *testing.T) {
 		require.ErrorIs(t, err, ErrHeld)
 		tr.end()
 	})
+	bubble(t, "a batch with minutes of time lets callers with a second go between", func(t *testing.T) {
+		tr := newTraffic(t, 0, Config{}, within(time.Second, ownName))
+		tr.offer(2*capacity, 1) // so the client knows the store
+		tr.offer(capacity/4, 3)
+		for n := range 4 * capacity {
+			tr.callers.Go(func() {
+				g, cancel, err := within(time.Minute, ownName)(tr.client, -n)
+				defer cancel()
+				if assert.NoError(t, err) {
+					assert.NoError(t, g.Unlock())
+				}
+			})
+		}
+		tr.offer(capacity/4, 7)
+		tr.end()
+		require.GreaterOrEqual(t, tr.rate(3, 7), capacity/4)
+	})
 	bubble(t, "hooks hear of each caller that is shed, and the log once", func(t *testing.T) {
 		var refused atomic.Int64
 		var log strings.Builder
@@ -277,6 +346,18 @@ func TestOverloadStarvesNobody(t *testing.T) {
 		require.NoError(t, tr.client.Close(t.Context()))
 		require.Equal(t, tr.shed.Load(), refused.Load())
 		require.Equal(t, 1, strings.Count(log.String(), "overloaded"))
+	})
+}
+
+func TestCloseEndsAnOverload(t *testing.T) {
+	bubble(t, "no caller stays, and no row", func(t *testing.T) {
+		tr := newTraffic(t, 0, Config{}, within(time.Minute, ownName))
+		require.NoError(t, tr.held.Unlock())
+		tr.offer(4*capacity, 2)
+		require.NoError(t, tr.client.Close(t.Context()))
+		tr.callers.Wait()
+		require.Less(t, tr.at(), 3*time.Second)
+		tr.end()
 	})
 }
 

@@ -111,7 +111,7 @@ func (h *heldLock) released(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h.leaveClient((*nameQueue).released)
-	c.makeRoom()
+	c.endRelease()
 }
 
 // released reports that this client has released the name. Called with Client.mu held.

@@ -3,7 +3,7 @@
 //
 // Without a limit, requests queue inside the store until each grant arrives after its caller has left. Here they queue
 // before they cost anything: a request that waits has no goroutine, no owner id and no statement. window.go finds the
-// limit, and this file decides who goes next.
+// limit, this file decides who goes next, and lane.go who need not wait at all.
 //
 // It is pure, like package queue. Safety does not depend on it: it only delays requests.
 package gate
@@ -16,27 +16,16 @@ import (
 
 // Gate is the limit of one client. The zero value is ready to use.
 type Gate struct {
-	window window
-	load   int       // requests and releases in flight
-	moved  time.Time // when the last request was sent
+	window   window
+	requests int       // in flight
+	releases int       // in flight
+	moved    time.Time // when the last request was sent
 
-	lanes    [lanes]list.List // of *Ticket, in order of arrival
-	turn     int              // the lane that was served last
+	lanes    [lanes]lane
+	turn     int // the lane that was served last
 	late     lateHeap
 	admitted *Ticket // the one that Next has just returned
 }
-
-// The lanes take turns, so no kind of request can starve another.
-const (
-	urgentLane    = iota
-	unlimitedLane // for callers without a deadline
-	limitedLane
-	lanes
-)
-
-// lateAfter is the part of its time after which a request is late, and lets others go first. The oldest request has the
-// least time left for its work.
-const lateAfter = 4
 
 // Need describes the callers for whom a request would be sent.
 type Need struct {
@@ -51,8 +40,9 @@ type Ticket struct {
 	// Wake is for the owner of the Gate, who calls it when [Gate.Next] returns this ticket.
 	Wake func()
 
-	since    time.Time // when it began to wait; zero: it does not wait
-	lateAt   time.Time // zero: never
+	since    time.Time     // when it began to wait; zero: it does not wait
+	lateAt   time.Time     // zero: never
+	time     time.Duration // how long it may wait in all, if there is a lateAt
 	deadline time.Time
 
 	lane    int
@@ -72,38 +62,42 @@ func (g *Gate) Admit(now time.Time, t *Ticket, need Need) bool {
 		g.admitted = nil
 		return true
 	}
-	if !t.Waits() {
-		if g.onTime() == 0 && g.fits(now, need.Deadline) {
-			return true
-		}
-		t.since = now
-	} else if t.element == nil {
+	if t.Waits() && t.element == nil {
 		heap.Remove(&g.late, t.index)
 	}
-	t.lateAt, t.deadline = time.Time{}, need.Deadline
-	if !need.GivesUp.IsZero() {
-		from := later(need.Since, t.since)
-		t.lateAt = from.Add(need.GivesUp.Sub(from) / lateAfter)
+	arrives := !t.Waits()
+	if arrives {
+		t.since = now
 	}
-	switch {
+	lane := t.follow(need)
+	switch l := &g.lanes[lane]; {
+	case arrives && l.Len() == 0 && g.fits(now, t.deadline): // those in other lanes would have gone if they did fit
+		t.since = time.Time{}
+		return true
 	case t.element != nil:
 	case t.isLate(now):
 		heap.Push(&g.late, t)
 	default:
-		t.lane = need.lane()
-		t.element = g.lanes[t.lane].PushBack(t)
+		if t.lane, t.element = lane, l.PushBack(t); g.isFull(now, l) {
+			l.overloaded = now
+		}
 	}
 	return false
 }
 
-func (n Need) lane() int {
+// follow sets the times of a ticket, and returns the lane for this need.
+func (t *Ticket) follow(need Need) int {
+	t.lateAt, t.deadline = time.Time{}, need.Deadline
 	switch {
-	case n.Urgent:
+	case need.Urgent:
 		return urgentLane
-	case n.GivesUp.IsZero():
+	case need.GivesUp.IsZero():
 		return unlimitedLane
 	}
-	return limitedLane
+	from := later(need.Since, t.since)
+	t.time = need.GivesUp.Sub(from)
+	t.lateAt = from.Add(t.time / lateAfter)
+	return laneFor(t.time)
 }
 
 // Leave ends the wait of a ticket, if it waits.
@@ -136,7 +130,7 @@ func (g *Gate) pick(now time.Time) *Ticket {
 		}
 	}
 	// Late requests get only the capacity that is left, so a backlog delays no new caller when an overload has ended.
-	if g.onTime() == 0 && len(g.late) > 0 {
+	if len(g.late) > 0 {
 		if t := g.late[0]; g.window.inTime(t.deadline.Sub(now)) && g.fits(now, t.deadline) {
 			return t
 		}
@@ -152,7 +146,7 @@ func (g *Gate) first(now time.Time, lane int) *Ticket {
 			return t
 		}
 		l.Remove(t.element)
-		t.element = nil
+		t.element, l.overloaded, l.time = nil, now, t.time
 		heap.Push(&g.late, t)
 	}
 	return nil
@@ -164,7 +158,7 @@ func (g *Gate) fits(now, deadline time.Time) bool {
 	if !deadline.IsZero() {
 		limit = g.window.limitWithin(deadline.Sub(now))
 	}
-	return g.load < limit || now.Sub(g.moved) >= g.window.target(Granted)
+	return g.requests+g.releases < limit || now.Sub(g.moved) >= g.window.target(Granted)
 }
 
 // UntilProbe returns when to call Next although the load has not fallen. If no request was sent for as long as an answer
@@ -180,77 +174,49 @@ func (g *Gate) Delays(now time.Time, t *Ticket) bool {
 	return t.Waits() && now.Sub(t.since) > g.window.target(Granted)
 }
 
-func (g *Gate) onTime() (n int) {
+// Silent reports whether the store has stopped answering. Then tickets wait because of an outage, not an overload.
+func (g *Gate) Silent() bool { return g.window.silent }
+
+// Waiting returns the number of tickets that wait.
+func (g *Gate) Waiting() int {
+	n := len(g.late)
 	for i := range g.lanes {
 		n += g.lanes[i].Len()
 	}
 	return n
 }
 
-// LeastTime returns how much time a new caller needs to get through the gate, and have an answer.
-func (g *Gate) LeastTime() time.Duration {
-	wait := g.window.timeFor(g.lanes[limitedLane].Len())
-	if len(g.late) > 0 {
-		return Ample(wait)
-	}
-	return wait + min(wait, g.window.target(Granted)) // behind such a queue the store is full, and its answer takes that long
-}
-
-// Ample returns the time that a caller needs for this wait once an overload is certain: so much that it is far from
-// becoming late. A short queue keeps the store as busy as a long one, and costs less.
-func Ample(wait time.Duration) time.Duration { return lateAfter * lateAfter * wait }
-
-// Waiting returns the number of tickets that wait.
-func (g *Gate) Waiting() int { return g.onTime() + len(g.late) }
-
 // Request is a request in flight.
-type Request struct{ load int }
+type Request struct{ requests, releases int } // in flight when it was sent
 
 // Send counts a request that was admitted, until [Gate.End].
 func (g *Gate) Send(now time.Time) Request {
-	g.load++
+	g.requests++
 	g.moved = now
-	return Request{g.load}
+	return Request{g.requests, g.releases}
 }
 
-// Release counts a release, until [Gate.End]. Releases never wait here, but they take room from requests: otherwise a
-// store could grant faster than it releases.
-func (g *Gate) Release() { g.load++ }
+// End reports that a request is over.
+func (g *Gate) End() { g.requests-- }
 
-// End reports that a request or a release is over.
-func (g *Gate) End() { g.load-- }
+// Release counts a release, until [Gate.Released]. Releases never wait here. But they take room from requests:
+// otherwise a store could grant faster than it releases.
+func (g *Gate) Release() { g.releases++ }
+
+// Released reports that a release is over.
+func (g *Gate) Released() { g.releases-- }
 
 // Answered reports how long the store took to answer a request.
 func (g *Gate) Answered(now time.Time, r Request, kind Kind, took time.Duration) {
-	g.window.observe(now, kind, r.load, took)
+	g.window.observe(now, kind, r, took)
 }
+
+// Unanswered reports that a request was given up after this time.
+func (g *Gate) Unanswered(now time.Time, took time.Duration) { g.window.miss(now, took) }
 
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}
 	return b
-}
-
-// lateHeap has the ticket with the latest deadline on top: if that one cannot be served in time, none can.
-type lateHeap []*Ticket
-
-func (h lateHeap) Len() int           { return len(h) }
-func (h lateHeap) Less(i, j int) bool { return h[i].deadline.After(h[j].deadline) }
-
-func (h lateHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].index, h[j].index = i, j
-}
-
-func (h *lateHeap) Push(t any) {
-	t.(*Ticket).index = len(*h)
-	*h = append(*h, t.(*Ticket))
-}
-
-func (h *lateHeap) Pop() any {
-	last := len(*h) - 1
-	t := (*h)[last]
-	(*h)[last], *h = nil, (*h)[:last]
-	return t
 }

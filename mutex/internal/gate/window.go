@@ -38,6 +38,9 @@ type window struct {
 	size int                  // zero: firstSize
 	base [kinds]time.Duration // how long an answer takes without a queue; zero: not known
 
+	answered time.Time // when the last answer came
+	silent   bool      // a request that was sent after that has been given up
+
 	began   time.Time // of the current round of answers
 	answers [kinds]sum
 	last    sample // the round before
@@ -47,17 +50,23 @@ type window struct {
 }
 
 type sum struct {
-	count, load int
-	took        time.Duration
+	count, load, requests int
+	took                  time.Duration
 }
 
-// sample is the mean of a round: an answer took this long while this many requests were in flight.
+// sample is the mean of a round: an answer took this long while this many calls were in flight.
 type sample struct {
-	load float64
-	took time.Duration
+	load     float64
+	took     time.Duration
+	requests float64 // the part of the load that was not releases
 }
 
-func (w *window) limit() int { return cmp.Or(w.size, firstSize) }
+func (w *window) limit() int {
+	if w.silent {
+		return minSize
+	}
+	return cmp.Or(w.size, firstSize)
+}
 
 // target returns how long an answer may take. A request may have to wait for the statement before its own.
 func (w *window) target(k Kind) time.Duration { return 2*w.base[k] + Slack }
@@ -79,8 +88,15 @@ func (w *window) limitWithin(left time.Duration) int {
 	return max(int(share*float64(w.limit())), minSize)
 }
 
-// observe notes an answer. load is the number of requests that were in flight when its request was sent.
-func (w *window) observe(now time.Time, k Kind, load int, took time.Duration) {
+// miss notes a request that got no answer in this time. If no other has got one, the store's queue may be so long that
+// each request is given up just before its turn. No answer would ever show that, so the queue has to run empty.
+func (w *window) miss(now time.Time, took time.Duration) {
+	w.silent = w.silent || took > w.target(Granted) && now.Sub(w.answered) >= took
+}
+
+// observe notes an answer.
+func (w *window) observe(now time.Time, k Kind, r Request, took time.Duration) {
+	w.answered, w.silent = now, false
 	took = max(took, time.Microsecond)
 	if took < w.base[k]/2 {
 		w.answers[k] = sum{} // the store has become faster, and would be blamed for its earlier answers
@@ -90,14 +106,14 @@ func (w *window) observe(now time.Time, k Kind, load int, took time.Duration) {
 		w.began = now
 	}
 	s := &w.answers[k]
-	s.count, s.load, s.took = s.count+1, s.load+load, s.took+took
+	*s = sum{s.count + 1, s.load + r.requests + r.releases, s.requests + r.requests, s.took + took}
 	if s.count < w.limit() && now.Sub(w.began) < Slack {
 		return
 	}
 	if w.answers[Granted].count > 0 { // quick refusals must not hide slow grants
 		k, s = Granted, &w.answers[Granted]
 	}
-	w.resize(k, sample{float64(s.load) / float64(s.count), s.took / time.Duration(s.count)})
+	w.resize(k, sample{float64(s.load) / float64(s.count), s.took / time.Duration(s.count), float64(s.requests) / float64(s.count)})
 	w.answers = [kinds]sum{}
 }
 
@@ -105,12 +121,18 @@ func (w *window) observe(now time.Time, k Kind, load int, took time.Duration) {
 func (w *window) resize(k Kind, round sample) {
 	before, target := w.last, w.target(k)
 	w.last = round
-	fit := func(took time.Duration) int {
-		return max(int(math.Ceil(round.load*float64(target)/float64(took))), minSize)
+	fit := func(load float64, took time.Duration) int {
+		return max(int(math.Ceil(load*float64(target)/float64(took))), minSize)
 	}
 	switch {
-	case round.took <= target: // a store without a queue could do more than it has shown, but one lucky round proves little
-		w.size, w.slow = max(w.limit(), fit(max(round.took, before.took))), sample{}
+	case round.took <= target:
+		// The store could do more than it has shown. But one lucky round proves little, and releases that pile up prove
+		// nothing: each request makes room for one.
+		size := fit(round.requests, max(round.took, before.took)) + int(round.requests)
+		if w.slowSize == 0 { // no round was slow yet. Each step takes a round trip, so a distant server needs large ones
+			size = max(size, 4*min(int(round.requests), firstSize))
+		}
+		w.size, w.slow = max(w.limit(), size), sample{}
 		return
 	case round.took <= target+w.base[k] && round.load < fewRequests:
 		return // an extra round trip, on a new connection for example
@@ -122,7 +144,7 @@ func (w *window) resize(k Kind, round sample) {
 		w.base[k], w.size, w.slow = round.took, w.slowSize, sample{}
 		return
 	}
-	w.size = fit(round.took)
+	w.size = fit(round.load, round.took)
 }
 
 // independentOfLoad reports whether two rounds show that at least twice the load takes at most a quarter longer.
