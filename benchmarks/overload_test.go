@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -34,8 +35,8 @@ type listedStore interface {
 }
 
 // BenchmarkOverload offers requests at their own rate to one client. Each has a name of its own, 5 ms of work and a
-// deadline of 1 s. The rate grows until the store is overloaded. Then come a lasting load of twice the best rate, and a
-// burst. Run it with -benchtime 1x; -pictures FOLDER draws served against offered.
+// deadline of 1 s. The rate doubles until the store is overloaded, and finer steps find the best rate. Then come a lasting
+// load of twice that rate, and a burst. Run it with -benchtime 1x; -pictures FOLDER draws served against offered.
 func BenchmarkOverload(b *testing.B) {
 	picture := chart.Lines{
 		Title: "Requests served in each second", Subtitle: "One client. Each request has its own name, 5 ms of work and a deadline of 1 s.",
@@ -104,20 +105,29 @@ func overload(b *testing.B, st listedStore, first int) (points [][2]float64) {
 	require.NoError(b, err)
 	offer(b, locks, first/4, first/2, first/2) // for the first connections
 
-	best := 0
-	for rate := first; len(points) < 2 || rate < 2*best; rate = rate * 3 / 2 {
-		served := mean(offer(b, locks, rate, rate, rate, rate)[1:3])
-		points, best = append(points, [2]float64{float64(rate), float64(served)}), max(best, served)
+	// steady offers a rate, and returns the rate that is served after the first second.
+	steady := func(rate, seconds int) int {
+		_, ended := offer(b, locks, slices.Repeat([]int{rate}, seconds)...)
+		b.Logf("at %d a second: %v", rate, ended)
+		points = append(points, [2]float64{float64(rate), float64(mean(ended[1:]))})
+		return mean(ended[1:])
 	}
-	twice := 2 * best
-	lasting := offer(b, locks, twice, twice, twice, twice, twice, twice, twice, twice)
-	points = append(points, [2]float64{float64(twice), float64(mean(lasting[1:7]))})
+	rough := 0
+	for rate := first; rough >= rate*4/10 || rate == first; rate *= 2 {
+		rough = max(rough, steady(rate, 2))
+	}
+	points = slices.DeleteFunc(points, func(p [2]float64) bool { return p[0] >= float64(rough) }) // longer runs follow
+	best := 0
+	for _, percent := range []int{100, 115, 130, 160} {
+		best = max(best, steady(rough*percent/100, 3))
+	}
+	lasting := steady(2*best, 7)
 	usual := best * 6 / 10
-	burst := offer(b, locks, usual, 3*usual, 3*usual, 3*usual, usual, usual, usual, usual)
-	b.Logf("offered and served: %v\nat %d a second: %v\nat %d a second, with a burst: %v", points, twice, lasting, usual, burst)
+	burst, _ := offer(b, locks, usual, 3*usual, 3*usual, 3*usual, usual, usual, usual, usual)
+	b.Logf("at %d a second, with a burst: %v", usual, burst)
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(float64(best), "best/s")
-	b.ReportMetric(100*float64(mean(lasting[1:7]))/float64(best), "%-of-best-at-twice")
+	b.ReportMetric(100*float64(lasting)/float64(best), "%-of-best-at-twice")
 	b.ReportMetric(100*float64(min(burst[6], burst[7]))/float64(usual), "%-2s-after-burst")
 
 	require.NoError(b, held.Unlock())
@@ -131,9 +141,11 @@ func overload(b *testing.B, st listedStore, first int) (points [][2]float64) {
 
 var requests atomic.Int64
 
-// offer sends requests for some seconds, each at its rate. It returns how many of each second's were served.
-func offer(b *testing.B, locks *mutex.Client, rates ...int) []int {
-	served := make([]atomic.Int64, len(rates))
+// offer sends requests for some seconds, each at its rate. It counts those that were served, by the second in which they
+// came and by that in which they ended. Only the latter shows the store's rate while a queue grows.
+func offer(b *testing.B, locks *mutex.Client, rates ...int) (came, ended []int) {
+	came, ended = make([]int, len(rates)), make([]int, len(rates)+1)
+	var mu sync.Mutex
 	var all sync.WaitGroup
 	began := time.Now()
 	for second, rate := range rates {
@@ -148,18 +160,17 @@ func offer(b *testing.B, locks *mutex.Client, rates ...int) []int {
 					return
 				}
 				if time.Sleep(5 * time.Millisecond); ctx.Err() == nil {
-					served[second].Add(1)
+					mu.Lock()
+					came[second]++
+					ended[min(int(time.Since(began)/time.Second), len(rates))]++
+					mu.Unlock()
 				}
 				assert.NoError(b, g.Unlock())
 			})
 		}
 	}
 	all.Wait()
-	counts := make([]int, len(rates))
-	for i := range counts {
-		counts[i] = int(served[i].Load())
-	}
-	return counts
+	return came, ended[:len(rates)]
 }
 
 func mean(counts []int) int {
