@@ -1,6 +1,7 @@
 package mssql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -9,9 +10,6 @@ import (
 
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
-
-// prepareAfter is how often a session sends the text of a batch before it spends a round trip on preparing it.
-const prepareAfter = 8
 
 // prepareSQL returns a handle for the batch @p2, whose parameters are @p1. The session still plans each execution:
 // a plan that was made for an empty table would go on scanning it.
@@ -29,7 +27,8 @@ type usage struct {
 }
 
 // shorten returns the text to send for a batch on Babelfish. SQL Server finds a compiled batch by its text. Babelfish
-// compiles it each time, which takes longer than to run it. So a session prepares the batches that it uses often.
+// compiles it each time, which takes longer than to run it. So a session prepares a batch when it needs it a second
+// time. That costs only a round trip more than to send the text again.
 func (p *pool) shorten(ctx context.Context, conn *sql.Conn, batch string, args []any) (string, error) {
 	if c := connectionOf(conn); c != nil && p.variant().compilesAnew {
 		return c.prepared.shorten(ctx, conn, batch, args)
@@ -43,14 +42,14 @@ func (known usages) shorten(ctx context.Context, conn *sql.Conn, batch string, a
 		return u.execute, nil
 	}
 	var err error
-	if u.times++; u.times == prepareAfter {
+	if u.times++; u.times == 2 {
 		u.execute, err = prepareBatch(ctx, conn, batch, args)
 	}
 	known[batch] = u
 	if len(all(err)) > 0 && !transport(err) {
 		return batch, nil // a server that refuses to prepare the batch may still run it
 	}
-	return batch, err
+	return cmp.Or(u.execute, batch), err
 }
 
 // prepareBatch returns a statement that runs the batch with arguments like these.

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"io"
-	"slices"
 	"testing"
 
 	mssqldb "github.com/microsoft/go-mssqldb"
@@ -32,10 +31,10 @@ func TestSessionsPrepareFrequentBatches(t *testing.T) {
 			require.NoError(t, err)
 			defer conn.Close()
 			known := usages{}
-			for i, want := range append(slices.Repeat([]string{batch}, prepareAfter), c.later, c.later) {
+			for i, want := range []string{batch, c.later, c.later} {
 				text, err := known.shorten(t.Context(), conn, batch, []any{nvarchar("a"), int64(1), sql.NullString{}})
 				assert.Equal(t, want, text)
-				if i+1 == prepareAfter {
+				if i == 1 {
 					assert.Equal(t, c.failure, err)
 				} else {
 					assert.NoError(t, err)
