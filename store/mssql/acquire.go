@@ -54,9 +54,22 @@ func (s *Store) acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 			}
 			return store.Lease{}, d.Refusal
 		}
-		a, err = s.grants.Alone(ctx, acquireBy(&s.sql.take, c))
+		a, err = s.take(ctx, c)
 		err = sqlpool.Unclear(err)
 	}
+}
+
+// take sends takeSQL. A fence may keep an expired row locked for long. So a claim first waits only briefly, and few wait
+// longer at a time. That leaves sessions for free names, and for the takeover of other rows.
+func (s *Store) take(ctx context.Context, c store.Claim) (attempt, error) {
+	long := acquireBy(&s.sql.take, c)
+	brief := long
+	brief.Wait = min(long.Wait, sqlpool.SharedWait)
+	a, err := s.grants.Alone(ctx, brief)
+	if timedOut(err) && brief.Wait < long.Wait {
+		return s.grants.AwaitRow(ctx, long)
+	}
+	return a, err
 }
 
 // attempt sends the first statement of an Acquire. Claims that have waited have their own queue, so that the polls for

@@ -284,6 +284,31 @@ func TestReleasesOfLockedRowsLeaveRoomForOthers(t *testing.T) {
 	})
 }
 
+func TestTakeoversOfLockedRowsLeaveRoomForOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newSharing(t)
+		tx := begin(t, database(t, r.sim), sql.LevelReadCommitted)
+		fenced := make([]store.Claim, 20)
+		for i := range fenced {
+			fenced[i] = claim(fmt.Sprint("fenced/", i), time.Hour)
+			require.NoError(t, r.Fence(t.Context(), tx, grant(t, r, claim(fenced[i].Name, time.Second))))
+		}
+		grant(t, r, claim("expired", time.Second))
+		time.Sleep(time.Second)
+		errs := r.together(r.acquire, fenced...)
+		for _, name := range []string{"free", "expired"} {
+			time.Sleep(300 * time.Millisecond)
+			began := time.Now()
+			grant(t, r, claim(name, time.Hour))
+			assert.Less(t, time.Since(began), 10*time.Millisecond, name)
+		}
+		require.NoError(t, tx.Commit())
+		for _, err := range errs {
+			assert.NoError(t, <-err)
+		}
+	})
+}
+
 func containsParameter(s tds.Subject, text string) bool {
 	return slices.ContainsFunc(s.Request.Params, func(p tds.Param) bool { return strings.Contains(fmt.Sprint(p.Value), text) })
 }
