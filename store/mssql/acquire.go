@@ -36,7 +36,7 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 func (s *Store) acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
 	a, err := s.attempt(ctx, c)
 	for attempts := 1; ; attempts++ {
-		if err != nil && !all(err).has(duplicates) { // a duplicate key: another session was faster, and this one did nothing
+		if err != nil && !lostRace(err) {
 			return store.Lease{}, s.explainTimeout(ctx, c.Name, err)
 		}
 		d := store.Decide(c, a.now, a.row, a.place)

@@ -110,6 +110,10 @@ func mayBeOneClaim(err error) bool {
 	return reported.has(duplicates) || reported.has(hints) || kind == servererr.Contention || kind == servererr.Configuration || unknown(err)
 }
 
+// lostRace reports whether another session has inserted the row first. XACT_ABORT has then rolled the batch back. That is
+// common for a contended name, so the session is not reset: it would forget its prepared batches.
+func lostRace(err error) bool { return all(err).has(duplicates) }
+
 // spoilt reports whether the connection must not be used again. Connections of the same age are then suspect too.
 //
 // Only contention and a wrong configuration show that a session works. After any other error the server may refuse

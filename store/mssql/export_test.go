@@ -50,6 +50,14 @@ func SetDialer(s *Store, dialer mssqldb.Dialer) { s.pool.own.dialer = dialer }
 // Slots is the number of statements in flight at which callers begin to share one.
 const Slots = sqlpool.Slots
 
+// Send sends statements in a batch like those of an Acquire, and returns the number that they select.
+func Send(ctx context.Context, s *Store, statements string) (n int, _ error) {
+	batch := s.table.text(head + statements)
+	err := s.pool.Query(ctx, sqlpool.Call{Op: "test", Frequent: true, SQL: batch.within(0), Args: []any{int64(0)}},
+		func() {}, func(rows *sql.Rows) error { return rows.Scan(&n) })
+	return n, err
+}
+
 // Prepared reports whether an idle session of a store from Open has prepared a batch.
 func Prepared(ctx context.Context, s *Store) (found bool) {
 	var search func(sessions int)

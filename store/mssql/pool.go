@@ -37,7 +37,7 @@ func borrow(db *sql.DB, t table, cfg sqlpool.Config) *pool {
 
 func (p *pool) engine() sqlpool.Engine {
 	return sqlpool.Engine{
-		Meaning: meaningOf, Spoilt: spoilt, Unknown: unknown, TimedOut: timedOut, MayBeOneClaim: mayBeOneClaim,
+		Meaning: meaningOf, Spoilt: spoilt, Unknown: unknown, TimedOut: timedOut, MayBeOneClaim: mayBeOneClaim, Harmless: lostRace,
 		Ready: resetIfNeeded, RoundTrip: roundTrip, Warm: warmParser, Shorten: p.shorten, WaitsForToken: p.own.waitsForToken,
 		Failed: func(err error) {
 			if reported := all(err); reported.has(collations) || reported.has(hints) { // FORCESEEK finds no plan with another collation
@@ -47,8 +47,8 @@ func (p *pool) engine() sqlpool.Engine {
 	}
 }
 
-// resetIfNeeded resets a session only after an error, which might have left a transaction open. A batch that succeeds leaves
-// nothing behind, and a reset costs the server time.
+// resetIfNeeded resets a session only after an error, which might have left a transaction open. A batch that succeeds or
+// loses a race leaves nothing behind, and a reset costs the server time.
 func resetIfNeeded(ctx context.Context, conn *sql.Conn, failed bool) error {
 	return conn.Raw(func(raw any) error {
 		if c, ok := raw.(*connection); ok && (failed || c.sockets.ended()) {

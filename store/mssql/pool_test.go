@@ -175,3 +175,30 @@ func TestFailoverPartnerIsReachedWithinOneAttempt(t *testing.T) {
 		assert.Equal(t, 5*time.Second, time.Since(began))
 	})
 }
+
+func TestLostRaceCostsNoReset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sim := server(t)
+		s, err := mssql.OpenSim(sim.DSN(), mssql.Config{MaxConns: 1})
+		require.NoError(t, err)
+		defer s.Close()
+		require.NoError(t, s.EnsureSchema(t.Context()))
+		before := sim.Wire.Stats().Resets
+		loseRaces(t, s)
+		require.Equal(t, before, sim.Wire.Stats().Resets)
+	})
+}
+
+// loseRaces lets the only session of s meet a duplicate key inside a transaction, which must not stay open.
+func loseRaces(t *testing.T, s *mssql.Store) {
+	grant(t, s, claim("taken", time.Hour))
+	for range 3 { // on Babelfish: as a text, and prepared
+		_, err := mssql.Send(t.Context(), s, `BEGIN TRANSACTION;
+INSERT INTO {table} ({columns}) SELECT {columns} FROM {table} WHERE LeaseName = N'taken';
+COMMIT TRANSACTION; SELECT @p1;`)
+		require.ErrorContains(t, err, "duplicate key")
+		transactions, err := mssql.Send(t.Context(), s, "SELECT @@TRANCOUNT + @p1;")
+		require.NoError(t, err)
+		require.Zero(t, transactions)
+	}
+}

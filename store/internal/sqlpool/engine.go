@@ -31,6 +31,9 @@ type Engine struct {
 	// Unusable reports whether the connection must be closed at once, although the others are sound.
 	Unusable func(error) bool
 
+	// Harmless reports whether a statement has left its session as sound as a success does.
+	Harmless func(error) bool
+
 	// NotApplied reports whether a statement has certainly changed nothing. Otherwise an outage after sending is unclear.
 	NotApplied func(error) bool
 
@@ -76,6 +79,8 @@ func (e *Engine) judge(err error, claims int) outcome {
 		return spoilt
 	case e.Unusable != nil && e.Unusable(err):
 		return unusable
+	case e.Harmless != nil && e.Harmless(err):
+		return worked
 	}
 	return failed
 }
