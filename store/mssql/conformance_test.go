@@ -89,10 +89,7 @@ func TestConformance(t *testing.T) {
 				},
 				Begin: transaction,
 				LockRow: func(t *testing.T, st store.Store, name string) func() {
-					tx := transaction(t, st)
-					_, err := tx.ExecContext(t.Context(), "UPDATE lease.Leases SET Metadata = Metadata WHERE LeaseName = @p1", name)
-					require.NoError(t, err)
-					return func() { require.NoError(t, tx.Rollback()) }
+					return lockRow(t, transaction(t, st), "lease.Leases", name)
 				},
 				OpenReplicated: func(t *testing.T) (store.Store, func()) {
 					g, st := confirming(t)
@@ -120,6 +117,14 @@ func TestConformance(t *testing.T) {
 			storetest.Run(t, h)
 		})
 	}
+}
+
+// lockRow locks the row of a name until unlock ends the transaction.
+func lockRow(t *testing.T, tx *sql.Tx, table, name string) (unlock func()) {
+	t.Helper()
+	_, err := tx.ExecContext(t.Context(), "UPDATE "+table+" SET Metadata = Metadata WHERE LeaseName = @p1", name)
+	require.NoError(t, err)
+	return func() { require.NoError(t, tx.Rollback()) }
 }
 
 // dotnetTable creates the table as the .NET package does: with the collation of the database.

@@ -76,14 +76,7 @@ func TestRealServer(t *testing.T) {
 	})
 
 	t.Run("fence", func(t *testing.T) {
-		cfg := mssql.Config{Schema: "leasehold_test", Table: fmt.Sprintf("Fence %d", time.Now().UnixNano())}
-		s, err := mssql.Open(dsn, cfg)
-		require.NoError(t, err)
-		t.Cleanup(func() {
-			exec(t, db, "DROP TABLE [leasehold_test].["+cfg.Table+"]")
-			require.NoError(t, s.Close())
-		})
-		require.NoError(t, s.EnsureSchema(t.Context()))
+		s := onNewTable(t, db, dsn, mssql.Config{})
 		fenceCases(t, s, db, time.Sleep)
 
 		tx := begin(t, db, sql.LevelReadCommitted)
@@ -113,6 +106,12 @@ func TestRealServer(t *testing.T) {
 			return link.RoundTrips() - before
 		})
 		repeatedCases(t, s, db)
+		assert.Equal(t, babelfish, mssql.Prepared(t.Context(), s))
+	})
+
+	t.Run("a lost race", func(t *testing.T) {
+		s := onNewTable(t, db, dsn, mssql.Config{MaxConns: 1})
+		loseRaces(t, s)
 		assert.Equal(t, babelfish, mssql.Prepared(t.Context(), s))
 	})
 
@@ -154,6 +153,7 @@ func TestRealServer(t *testing.T) {
 			configs.put(s, cfg)
 			return s
 		}
+		transaction := func(t *testing.T, _ store.Store) *sql.Tx { return begin(t, app, sql.LevelReadCommitted) }
 		storetest.Run(t, storetest.Harness{
 			Open: func(t *testing.T) store.Store {
 				cfg := mssql.Config{Schema: "leasehold_test", Table: fmt.Sprintf("Run %d case %d", run, tables.Add(1))}
@@ -166,6 +166,10 @@ func TestRealServer(t *testing.T) {
 				exec(t, db, grants)
 				return another(t, cfg)
 			},
+			Begin: transaction,
+			LockRow: func(t *testing.T, st store.Store, name string) func() {
+				return lockRow(t, transaction(t, st), "[leasehold_test].["+configs.of(st).Table+"]", name)
+			},
 			Second:      func(t *testing.T, first store.Store) store.Store { return another(t, configs.of(first)) },
 			Granularity: engine.WindowsClockStep,
 			Short:       200 * time.Millisecond,
@@ -176,6 +180,20 @@ func TestRealServer(t *testing.T) {
 			NoNUL:       babelfish,
 		})
 	})
+}
+
+// onNewTable opens a store on a table that is dropped at the end of the test.
+func onNewTable(t *testing.T, db *sql.DB, dsn string, cfg mssql.Config) *mssql.Store {
+	t.Helper()
+	cfg.Schema, cfg.Table = "leasehold_test", fmt.Sprint("Table ", time.Now().UnixNano())
+	s, err := mssql.Open(dsn, cfg)
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		require.NoError(t, s.Close())
+		exec(t, db, "DROP TABLE [leasehold_test].["+cfg.Table+"]")
+	})
+	require.NoError(t, s.EnsureSchema(t.Context()))
+	return s
 }
 
 // inDatabase returns a connection string with another database.
