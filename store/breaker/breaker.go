@@ -70,6 +70,10 @@ type Store struct {
 	created  time.Time
 	answered atomic.Int64 // the age at which an acquisition was last answered, in time or late
 
+	// These spare the calls to a healthy store the mutexes. gobreaker's callbacks write them.
+	phase   atomic.Pointer[Phase] // a new pointer after each change; Open may be out of date
+	failing atomic.Bool           // a failure was counted, and no success since
+
 	notes notes
 }
 
@@ -86,8 +90,8 @@ type notes struct {
 	probe  func(error) // reports the result of the last call that gobreaker has allowed
 	probed time.Time   // when that call, or another probe beside it, was sent
 
-	burst time.Time // when the latest burst of calls began
-	calls int       // in that burst
+	burst time.Duration // the age at which the latest burst of calls began
+	calls int           // in that burst
 }
 
 var (
@@ -108,6 +112,7 @@ func New(inner store.Store, cfg Config) (*Store, error) {
 	cfg.Span = cmp.Or(cfg.Span, 250*time.Millisecond)
 	cfg.OpenFor = max(cmp.Or(cfg.OpenFor, time.Second), time.Millisecond)
 	s := &Store{inner: inner, cfg: cfg, created: time.Now()}
+	s.phase.Store(new(Closed))
 	s.openFor = time.Duration(float64(cfg.OpenFor) * (0.8 + 0.4*rand.Float64()))
 	s.cb = gobreaker.NewTwoStepCircuitBreaker[any](gobreaker.Settings{
 		MaxRequests:   1,
@@ -155,6 +160,7 @@ func phaseOf(st gobreaker.State) Phase {
 // trips reports whether to open the breaker. gobreaker calls it after each failure while closed, with its mutex held.
 func (s *Store) trips(c gobreaker.Counts) bool {
 	now := time.Now()
+	s.failing.Store(true)
 	s.notes.Lock()
 	defer s.notes.Unlock()
 	s.notes.failures = int(c.ConsecutiveFailures)
@@ -169,6 +175,7 @@ func (s *Store) changed(_ string, from, to gobreaker.State) {
 	s.notes.Lock()
 	defer s.notes.Unlock()
 	st := State{Phase: phaseOf(to)}
+	s.phase.Store(new(st.Phase))
 	s.notes.probe, s.notes.calls = nil, 0 // they belong to the last phase
 	if st.Phase == Open {
 		s.notes.opened = time.Now()
@@ -238,6 +245,9 @@ func (s *Store) Read(ctx context.Context, read func() error) error {
 // allows a single probe. It may hang on a dead connection, so others can start beside it, one in each open time. Of
 // these only a success counts: they may have less time for an answer than the first one.
 func (s *Store) allow() (done func(error)) {
+	if phase := s.phase.Load(); *phase == Closed {
+		return func(verdict error) { s.count(phase, verdict) }
+	}
 	done, err := s.cb.Allow()
 	now := time.Now()
 	s.notes.Lock()
@@ -255,6 +265,16 @@ func (s *Store) allow() (done func(error)) {
 		}
 	}
 	return done
+}
+
+// count gives gobreaker the verdict on a call that began while it was closed, if that changes anything.
+func (s *Store) count(began *Phase, verdict error) {
+	if s.phase.Load() != began || errors.Is(verdict, errNeutral) || verdict == nil && !s.failing.CompareAndSwap(true, false) {
+		return
+	}
+	if done, err := s.cb.Allow(); err == nil {
+		done(verdict)
+	}
 }
 
 // Renew always passes.
@@ -280,84 +300,18 @@ func (s *Store) pass(ctx context.Context, claims []store.Claim,
 // bystander reports on a renewal or release. These always pass, but count only while the breaker is closed, or
 // half-open without an acquisition that could be the probe.
 func (s *Store) bystander(ctx context.Context) (report func(error)) {
-	phase := phaseOf(s.cb.State())
-	s.notes.Lock()
-	wanted := s.notes.refused.After(s.notes.opened)
-	s.notes.Unlock()
-	if phase == Closed || phase == HalfOpen && !wanted {
+	if closed := *s.phase.Load() == Closed; closed || s.lacksProbe() {
 		if done := s.allow(); done != nil {
-			return s.watch(ctx, done, phase == HalfOpen)
+			return s.watch(ctx, done, !closed)
 		}
 	}
 	return func(error) {}
 }
 
-// errNeutral is the verdict on a call that says nothing about the store. Nil means success, and any other error means
-// failure.
-var errNeutral = errors.New("says nothing about the store")
-
-// watch returns a function that reports the verdict on a call, once. If ctx ends earlier, it decides the verdict, so
-// that a hanging probe does not block the next one. successes says whether a success counts.
-func (s *Store) watch(ctx context.Context, done func(error), successes bool) (report func(error)) {
-	var once sync.Once
-	began := s.age()
-	settle := func(verdict error) {
-		once.Do(func() {
-			switch {
-			case verdict == nil && !successes:
-				verdict = errNeutral
-			case errors.Is(verdict, store.ErrLimit) && time.Duration(s.answered.Load()) > (began+s.age())/2:
-				verdict = errNeutral // the store has answered others in the second half of this call: it is overloaded, not down
-			case verdict != nil && !errors.Is(verdict, errNeutral):
-				s.notes.Lock()
-				s.notes.last = verdict
-				s.notes.Unlock()
-			}
-			done(verdict)
-		})
-	}
-	if s.crowded() {
-		return settle
-	}
-	stop := context.AfterFunc(ctx, func() { settle(ended(ctx)) })
-	return func(verdict error) {
-		stop()
-		settle(verdict)
-	}
-}
-
-func (s *Store) age() time.Duration { return time.Since(s.created) }
-
-// crowded counts a call, and reports whether more than Failures have begun within a millisecond. If the store hangs, the
-// first ones are enough to show it. So the others count when they return, which costs much less.
-func (s *Store) crowded() bool {
+// lacksProbe reports whether the breaker is half-open, and no acquisition has been refused since it opened.
+func (s *Store) lacksProbe() bool {
+	phase := phaseOf(s.cb.State())
 	s.notes.Lock()
 	defer s.notes.Unlock()
-	if time.Since(s.notes.burst) >= time.Millisecond {
-		s.notes.burst, s.notes.calls = time.Now(), 0
-	}
-	s.notes.calls++
-	return s.notes.calls > s.cfg.Failures
-}
-
-// verdict returns what the outcome of a call says about the store.
-func verdict(ctx context.Context, err error) error {
-	unavailable, _ := errors.AsType[*store.UnavailableError](err)
-	switch {
-	case err == nil, errors.Is(err, store.ErrHeld), errors.Is(err, store.ErrLost), unavailable != nil && unavailable.Busy:
-		return nil
-	case errors.Is(err, store.ErrInvalid), errors.Is(err, store.ErrMisconfigured):
-		return errNeutral
-	case ctx.Err() != nil:
-		return ended(ctx)
-	}
-	return err
-}
-
-// ended distinguishes a store that has reached the time limit from a caller who has left.
-func ended(ctx context.Context) error {
-	if cause := context.Cause(ctx); errors.Is(cause, store.ErrLimit) {
-		return cause
-	}
-	return errNeutral
+	return phase == HalfOpen && !s.notes.refused.After(s.notes.opened)
 }
