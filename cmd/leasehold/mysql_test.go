@@ -3,12 +3,14 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mysqltest"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 )
 
 func TestMySQL(t *testing.T) {
@@ -48,5 +50,35 @@ func TestMySQL(t *testing.T) {
 		assert.Zero(t, code, "%v: %s%s", step.args, out, errs)
 		assert.Contains(t, out, step.want)
 		assert.NotContains(t, out+errs, secret)
+	}
+}
+
+func TestReadingWorksOnAMySQLReplicaAndNeedsOnlySelect(t *testing.T) {
+	pace.Long(t)
+	t.Parallel()
+	primary := mysqltest.Start(t)
+	replica, database := primary.Replica(t, ""), primary.Database(t)
+	run := func(address, command string) (int, string) {
+		code, out, errs := inProcess(t, []string{"PATH=" + os.Getenv("PATH"), storeVar + "=" + address}, strings.Fields(command)...)
+		return code, out + errs
+	}
+	for _, command := range []string{"schema --apply", "run nightly --min-hold 1h -- true"} {
+		code, said := run(mysqltest.URL(primary.Address(), database), command)
+		require.Zero(t, code, said)
+	}
+	_, err := primary.Ask(t.Context(), "CREATE USER viewer; GRANT SELECT ON "+database+".leasehold_leases TO viewer")
+	require.NoError(t, err)
+	require.NoError(t, replica.CatchUp(t.Context(), primary))
+
+	for _, command := range []string{"list", "show nightly", "history nightly", "check nightly --within 1h"} {
+		code, said := run("mysql://viewer@"+replica.Address()+"/"+database, command)
+		assert.Zero(t, code, "%s: %s", command, said)
+		assert.NotContains(t, said, "warning")
+	}
+	address := mysqltest.URL(replica.Address(), database)
+	for _, command := range []string{"list --store " + address + "&allow-replica=false", "schema --apply"} {
+		code, said := run(address, command)
+		assert.NotZero(t, code, command)
+		assert.Contains(t, said, "the server is read-only", command)
 	}
 }

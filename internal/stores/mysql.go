@@ -24,6 +24,12 @@ var MySQL = &Kind{
 	},
 	Schema: func(cfg Config) (string, error) { return mysql.Schema(cfg.mysql()) },
 	Grants: func(cfg Config, user string) (string, error) { return mysql.Grants(cfg.mysql(), user) },
+	toRead: func(u dsn.URL) dsn.URL {
+		if _, chosen := u.Param("allow-replica"); chosen {
+			return u
+		}
+		return u.With("allow-replica", "true")
+	},
 	said: func(err error) (string, bool) {
 		if e, ok := errors.AsType[*driver.MySQLError](err); ok {
 			return e.Message, string(e.SQLState[:]) == "28000"

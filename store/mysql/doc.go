@@ -18,6 +18,7 @@
 //	ssl-ca              a file with the certificate authorities; it implies VERIFY_CA
 //	ssl-cert, ssl-key   files with the client's certificate and its key
 //	socket              the path of a Unix socket, in place of a host
+//	allow-replica       true: Get, List and the other reads accept a read-only server, which may be behind
 //
 // Each login reads the files again. The driver's tls, and JDBC's sslMode, useSSL, requireSSL and verifyServerCertificate
 // are understood, and the strictest counts. The driver also gets timeout, compress, serverPubKey, connectionAttributes
@@ -26,7 +27,8 @@
 // # Servers that are refused
 //
 // Locks need one primary that locks rows for all clients. So Galera, Group Replication with several primaries, TiDB and
-// Vitess (PlanetScale) are refused at the login, and a read-only server at each call.
+// Vitess (PlanetScale) are refused at the login, and a read-only server at each call. With allow-replica, only
+// writes are refused there.
 //
 // A replica without read_only looks like a primary, and grants locks of its own. A failover to a replica can lose locks,
 // also with semisynchronous replication, unless [Config.Replicas] names the nodes.

@@ -69,9 +69,10 @@ const (
 )
 
 var (
-	notPrimary = servererr.PassingOr("the database may be failing over", "the server is read-only: give the address of the primary")
-	notSafe    = servererr.Wrong("this server cannot keep locks: use MySQL 8.0 or MariaDB 10.11 or later, with one primary")
-	wrongTLS   = servererr.Refused("the server may be getting a new certificate",
+	notPrimary = servererr.PassingOr("the database may be failing over", "the server is read-only: give the address of the primary; "+
+		"a program that only reads may add allow-replica=true")
+	notSafe  = servererr.Wrong("this server cannot keep locks: use MySQL 8.0 or MariaDB 10.11 or later, with one primary")
+	wrongTLS = servererr.Refused("the server may be getting a new certificate",
 		"the server was reached, but the encrypted connection failed: check its certificate (ssl-ca, ssl-mode), and whether the server has TLS at all")
 	wrongMethod = servererr.Wrong("the account has a method of login that the address does not allow, or the driver does not know")
 )

@@ -93,7 +93,7 @@ func (s *Store) read(ctx context.Context, call sqlpool.Call, names []string) (ma
 
 // page is an [inspect.Pager]. No name has the byte 0x00, and no UTF-8 has 0xFF.
 func (s *Store) page(ctx context.Context, prefix, after string) (page []store.Lease, more bool, err error) {
-	text := "SET @first = " + literal(max(prefix, after+"\x00")) + ", @end = " + literal(prefix+"\xff") + ", " + s.table.fill(pageSQL)
+	text := "SET @first = " + literal(max(prefix, after+"\x00")) + ", @end = " + literal(prefix+"\xff") + ", " + s.pages
 	err = s.pool.Query(ctx, sqlpool.Call{Op: "list", Cancel: true, SQL: text}, func() {}, func(rows *sql.Rows) error {
 		var now time.Time
 		var name, packed string

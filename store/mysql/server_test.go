@@ -61,6 +61,13 @@ func TestDefaultsOfTheServerChangeNothing(t *testing.T) {
 		require.ErrorContains(t, err, "the server is read-only")
 	}
 	require.True(t, finding(t, s, "connection").Problem)
+	reader := h.openAt(h.url()+"&allow-replica=true", mysql.Config{})
+	require.Empty(t, reader.Advice())
+	row, err := reader.Get(t.Context(), "job")
+	require.NoError(t, err)
+	require.Equal(t, held.Owner, row.Owner)
+	_, err = reader.Acquire(t.Context(), claim("other"))
+	require.ErrorContains(t, err, "the server is read-only")
 	h.ask("SET GLOBAL read_only = OFF")
 	require.NoError(t, one(s.Renew(t.Context(), []store.Claim{held})))
 

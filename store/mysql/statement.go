@@ -151,17 +151,19 @@ UPDATE ` + claimedRows + ` SET l.owner = UNHEX(c.other)` + chosenKey + ` AND l.e
 DELETE l FROM ` + claimedRows + chosenKey + `;` + commit + `SELECT @more AND @chosen IS NOT NULL`
 )
 
-// Reads.
+// Reads. getSQL and pageSQL follow primaryOnly or anyNode.
 const (
+	anyNode = `@chosen = NULL` // it only completes the SET
+
 	// getSQL answers like a write that has chosen nothing.
-	getSQL = primaryOnly + `; SELECT UTC_TIMESTAMP(6), 0, NULL, ` + packed + ` FROM ` + withPlaces
+	getSQL = `; SELECT UTC_TIMESTAMP(6), 0, NULL, ` + packed + ` FROM ` + withPlaces
 
 	// lookSQL is for any node. The same statement says which one answers, and whether it is a replica, because both could
 	// change between two statements. All nodes of a cluster have different ids.
-	lookSQL  = `@chosen = NULL; SELECT ` + nodeName + `, NOT ` + writable + `, ` + packed + ` FROM ` + withPlaces
+	lookSQL  = anyNode + `; SELECT ` + nodeName + `, NOT ` + writable + `, ` + packed + ` FROM ` + withPlaces
 	nodeName = `CONCAT(@@hostname, ':', @@port, ' with server_id ', @@server_id)`
 
 	// pageSQL reads the names from @first to before @end.
-	pageSQL = primaryOnly + `; SELECT UTC_TIMESTAMP(6), l.name, ` + packedRow + ` FROM {table} AS l FORCE INDEX (PRIMARY)
+	pageSQL = `; SELECT UTC_TIMESTAMP(6), l.name, ` + packedRow + ` FROM {table} AS l FORCE INDEX (PRIMARY)
 	WHERE l.name >= @first AND l.name < @end ORDER BY l.name LIMIT {batch}`
 )

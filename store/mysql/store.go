@@ -22,8 +22,9 @@ type Store struct {
 	inserts, turns, takeovers, passes *write // grants
 	nexts, laters                     *write // places
 	releases, finishes                *write
-	renewals, lockedRenewal           text // they never wait for other calls
-	get                               text // getSQL
+	renewals, lockedRenewal           text   // they never wait for other calls
+	get                               text   // getSQL
+	pages                             string // pageSQL
 
 	sweeper sweep.Sweeper
 	watch   watch.Watch
@@ -77,7 +78,7 @@ func open(address string, cfg Config, connect func(*mysqldsn.Address) driver.Con
 		return node{sqlpool.Open(connect(at), pool), t.text(lookSQL)}
 	}
 	primary := openNode(at, sqlpool.Config{MaxConns: cfg.MaxConns})
-	s := newStore(primary.Pool, t)
+	s := newStore(primary.Pool, t, at.AllowReplica)
 	s.server = server.New(server.Primary{
 		Node: primary, Warnings: at.Warnings, Sweeper: &s.sweeper, MaxConns: primary.MaxConns,
 		Words: server.Words{
@@ -100,8 +101,13 @@ func open(address string, cfg Config, connect func(*mysqldsn.Address) driver.Con
 	return s, nil
 }
 
-func newStore(pool *sqlpool.Pool, t table) *Store {
-	s := &Store{pool: pool, table: t, renewals: t.skipping(renewSQL), lockedRenewal: t.waiting(renewSQL), get: t.text(getSQL)}
+func newStore(pool *sqlpool.Pool, t table, allowReplica bool) *Store {
+	check := primaryOnly
+	if allowReplica {
+		check = anyNode
+	}
+	s := &Store{pool: pool, table: t, renewals: t.skipping(renewSQL), lockedRenewal: t.waiting(renewSQL)}
+	s.get, s.pages = t.text(check+getSQL), t.fill(check+pageSQL)
 	s.inserts = s.newWrite("acquire", sqlpool.Ordinary, insertSQL, nil)
 	s.turns = s.newWrite("acquire", sqlpool.Ordinary, turnSQL, nil)
 	s.takeovers = s.newWrite("acquire", sqlpool.Ordinary, takeSQL, mayTake)

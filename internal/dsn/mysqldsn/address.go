@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/url"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
@@ -21,6 +22,7 @@ var dialect = dsn.MySQL
 // Address is a connection string that leads where it says.
 type Address struct {
 	Server, Database string
+	AllowReplica     bool // reads accept a read-only server
 	Warnings         dsn.Warnings
 
 	login      *mysql.Config // without the encryption, unless that is registered
@@ -45,6 +47,11 @@ func Parse(text, schema string, password secret.Source) (*Address, error) {
 	a := &Address{Server: where, Database: u.Path, Warnings: u.Warnings}
 	if a.encryption, err = readEncryption(u); err != nil {
 		return nil, err
+	}
+	if value, found := u.Param("allow-replica"); found {
+		if a.AllowReplica, err = strconv.ParseBool(value); err != nil {
+			return nil, dialect.Refuse("allow-replica must be true or false")
+		}
 	}
 	query := url.Values{"multiStatements": {"true"}, "tls": {a.encryption.registered}}
 	for _, key := range passedOn {

@@ -67,6 +67,7 @@ func TestAddressIsRefusedWithoutItsPassword(t *testing.T) {
 		"mysql://app:S3cret@db/shop?port=3307":                      "does not take the port",
 		"mysql://app:S3cret@db/shop?host=other":                     "repeats",
 		"mysql://app:S3cret@db/shop?socket=/tmp/s":                  "a socket and a host",
+		"mysql://app:S3cret@db/shop?allow-replica=maybe":            "true or false",
 		"mysql://app:S3cret@a,b/shop":                               "one host",
 		"mysql://app:S3cret@tcp(db:3306)/shop":                      "without tcp( )",
 		"mysql://app:S3cret@db/shop#x":                              "#",
