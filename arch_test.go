@@ -81,7 +81,7 @@ var mayImport = map[string][]string{
 	"store/internal/inspect": {"store"},
 	"store/internal/flush":   {"store"},
 	"store/internal/share":   {"store"},
-	"store/internal/sqlpool": {"store", "store/internal/share", "internal/servererr"},
+	"store/internal/sqlpool": {"store", "internal/call", "store/internal/dial", "store/internal/share", "internal/servererr"},
 	"store/internal/watch":   {"store", "internal/again"},
 	"store/internal/sweep":   {"store", "internal/call"},
 

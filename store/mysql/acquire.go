@@ -6,11 +6,9 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/server"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
-
-// acquireAttempts limits the texts of one Acquire, if the rows change hands again and again.
-const acquireAttempts = 10
 
 // Queues implements [store.Queuer].
 func (s *Store) Queues() bool { return true }
@@ -42,7 +40,7 @@ func (s *Store) acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 		insert = s.turns
 	}
 	next, failure := insert, locked("acquire")
-	for range acquireAttempts {
+	for range server.AcquireAttempts {
 		r, err := next.do(ctx, c)
 		if err != nil {
 			return store.Lease{}, err

@@ -11,9 +11,9 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/dsn/mysqldsn"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
-	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 
 // connector opens the connections of a pool.
@@ -25,7 +25,7 @@ func (connector) Driver() driver.Driver { return mysql.MySQLDriver{} }
 // Connect implements [driver.Connector]. It logs in, refuses a server on which locks are not safe, and sets the session
 // up.
 func (to connector) Connect(ctx context.Context) (driver.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, sqlpool.Silence)
+	ctx, cancel := context.WithTimeout(ctx, call.Silence)
 	defer cancel()
 	login, err := to.address.Login(ctx)
 	if err != nil {
@@ -53,7 +53,7 @@ func (to connector) Connect(ctx context.Context) (driver.Conn, error) {
 		_ = conn.Close()
 	}
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil {
-		return nil, fmt.Errorf("no login within %v", sqlpool.Silence)
+		return nil, fmt.Errorf("no login within %v", call.Silence)
 	}
 	return nil, c.explain(err)
 }

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/store"
-	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 
 // schemaSQL creates what is missing.
@@ -140,7 +140,7 @@ func (s *Store) examine(ctx context.Context) (exists bool, wrong []string, _ err
 
 // create waits longer for locks than the other calls, because many processes may create the tables at once.
 func (s *Store) create(ctx context.Context) error {
-	text := fmt.Sprintf("SET lock_wait_timeout = %.0f;%s%s; SELECT 1, 1", sqlpool.Silence.Seconds(), s.table.fill(schemaSQL), sessionSQL)
+	text := fmt.Sprintf("SET lock_wait_timeout = %.0f;%s%s; SELECT 1, 1", call.Silence.Seconds(), s.table.fill(schemaSQL), sessionSQL)
 	_, err := s.pairs(ctx, "create the table", text)
 	return err
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/backoff"
+	"github.com/aaravsoft/leasehold/internal/call"
+	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
 // growth decides when a pool opens another session.
@@ -40,7 +42,7 @@ const (
 
 	// During that pause a call waits at most maxStall while no session answers, and a renewal renewalStall.
 	maxStall     = 8 * time.Second
-	renewalStall = 3 * time.Second
+	renewalStall = dial.SlowLogin
 
 	// A lease below shortLease has no time for that wait and a slow login, so it gets a spare session at once.
 	shortLease = 20 * time.Second
@@ -48,9 +50,8 @@ const (
 	// failureCost is the least cost of a failed login.
 	failureCost = 100 * time.Millisecond
 
-	// After slowLogin a new call may start another login, because the first one may lead to a dead node. After
-	// a further slowToken it may do so even if that asks a person a second time.
-	slowLogin = 3 * time.Second
+	// After [dial.SlowLogin] a new call may start another login. After a further slowToken it may do so even if that
+	// asks a person a second time.
 	slowToken = time.Minute
 	maxLogins = 10
 
@@ -88,11 +89,11 @@ func (g *growth) overdueAt(p Priority) time.Time {
 	newest := g.logins[len(g.logins)-1]
 	switch {
 	case p == Renewing:
-		return newest.began.Add(slowLogin)
+		return newest.began.Add(dial.SlowLogin)
 	case newest.accepted: // the server lives, and another login would only add to its work
-		return newest.began.Add(Silence)
+		return newest.began.Add(call.Silence)
 	}
-	return newest.began.Add(slowLogin << min(len(g.logins)-1, 3))
+	return newest.began.Add(dial.SlowLogin << min(len(g.logins)-1, 3))
 }
 
 // begin records the start of a login.

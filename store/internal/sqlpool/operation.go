@@ -17,12 +17,9 @@ import (
 )
 
 const (
-	// Slots is the number of statements of one operation at which further callers wait, and then share one.
-	Slots = 2
-
 	// SharedWait is the lock timeout of a statement for which other callers wait. Shared statements skip locked rows, but
 	// not every server can. It is also how long those callers wait at least, before one more statement is sent.
-	SharedWait = 50 * time.Millisecond
+	SharedWait = share.Briefly
 
 	// parts is the number of groups in which the callers of a failed statement ask again.
 	parts = 8
@@ -89,14 +86,14 @@ type Exchange[A any] struct {
 
 // NewOperation returns an operation on a pool.
 func NewOperation[R, A any](p *Pool, s Statements[R, A]) *Operation[R, A] {
-	o := &Operation[R, A]{pool: p, statements: s, awaiting: semaphore.NewWeighted(int64(max(1, p.limits.ordinary/2-Slots)))}
+	o := &Operation[R, A]{pool: p, statements: s, awaiting: semaphore.NewWeighted(int64(max(1, p.limits.ordinary/2-share.Slots)))}
 	o.queue = o.newQueue()
 	return o
 }
 
 func (o *Operation[R, A]) newQueue() *share.Queue[R, reply[R, A]] {
 	return &share.Queue[R, reply[R, A]]{
-		Op: o.statements.Op, Send: o.send, Slots: Slots, Overdue: SharedWait,
+		Op: o.statements.Op, Send: o.send, Slots: share.Slots, Overdue: SharedWait,
 		// Many collations ignore case. Names that are equal in other ways fail their statement, until they are apart.
 		Key: func(c R) string { return strings.ToLower(o.statements.Name(c)) },
 	}

@@ -12,12 +12,11 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
-const (
-	idleFor = 3 * time.Minute  // how long an unused session is kept
-	maxAge  = 10 * time.Minute // when a session gets a successor, since tokens, routes and roles change
-)
+// idleFor is how long an unused session is kept.
+const idleFor = 3 * time.Minute
 
 // ownSessions are the sessions of a pool from [Open].
 //
@@ -321,7 +320,7 @@ func (o *ownSessions) connect(l *login) (_ *session, cost time.Duration, _ error
 	o.mu.Lock()
 	l.accepted = true
 	o.mu.Unlock()
-	s := &session{conn: conn, replaceAt: time.Now().Add(maxAge)}
+	s := &session{conn: conn, replaceAt: time.Now().Add(dial.MaxAge)}
 	var roundTrip time.Duration
 	if o.engine.RoundTrip != nil {
 		roundTrip = o.engine.RoundTrip(conn)

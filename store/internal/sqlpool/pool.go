@@ -18,18 +18,13 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 )
 
-const (
-	// DefaultMaxConns is the size of a pool, a third for each priority.
-	DefaultMaxConns = 48
-
-	// Silence is how long to wait for an answer. It is longer than any attempt, and longer than the 10 s for which a
-	// primary waits for a synchronous replica by default. A driver would wait for ever.
-	Silence = 15 * time.Second
-)
+// DefaultMaxConns is the size of a pool, a third for each priority.
+const DefaultMaxConns = 48
 
 // Config describes a pool.
 type Config struct {
@@ -135,7 +130,7 @@ type Call struct {
 	Frequent bool
 
 	// Cancel says that the statement is cancelled when the caller's context ends. All others continue for up to
-	// [Silence], and their answer is returned even if it is late. The caller does not have to wait for it: see package
+	// [call.Silence], and their answer is returned even if it is late. The caller does not have to wait for it: see package
 	// call. A cancelled statement may be applied anyway, and often costs its connection. So a slow server would never
 	// give an answer, and never keep a connection.
 	Cancel bool
@@ -144,7 +139,7 @@ type Call struct {
 // ErrNoAnswer is the cause of an error if a batch has returned no result, not even an empty one.
 var ErrNoAnswer = errors.New("the server's answer is incomplete")
 
-var errSilence = fmt.Errorf("no answer within %v", Silence)
+var errSilence = fmt.Errorf("no answer within %v", call.Silence)
 
 // errCrowded is the error of a call whose context has ended before it got a session.
 func errCrowded(ctx context.Context) error {
@@ -273,7 +268,7 @@ func (p *Pool) send(ctx context.Context, c Call, begin func(), scan func(*sql.Ro
 func (p *Pool) outlive(ctx context.Context) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	sent := time.Now()
-	timer := time.AfterFunc(Silence, func() {
+	timer := time.AfterFunc(call.Silence, func() {
 		p.sessions.closeIdle(sent)
 		cancel()
 	})

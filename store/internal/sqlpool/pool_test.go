@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
 func ask(ctx context.Context, p *Pool, c Call) error {
@@ -96,7 +97,7 @@ func TestSlowLoginsDoNotExceedMaxConns(t *testing.T) {
 		p := Open(s, Config{Engine: engine, MaxConns: 1})
 		defer p.Close()
 		for range 3 {
-			ctx, cancel := context.WithTimeout(t.Context(), slowLogin)
+			ctx, cancel := context.WithTimeout(t.Context(), dial.SlowLogin)
 			require.ErrorIs(t, ask(ctx, p, Call{Priority: Renewing}), store.ErrUnavailable)
 			cancel()
 		}
