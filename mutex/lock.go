@@ -252,8 +252,7 @@ func (o *options) resolve(cfg Config, opts []Option) (timing, error) {
 	if o.minHold > 0 && o.wait < 0 {
 		o.storeWait = jobs.StoreWait(o.minHold)
 		o.wait = 0 // a later instance must not wait for the hold to end and run the job again
-	}
-	if o.standby {
+	} else if o.standby {
 		o.wait = -1
 	}
 	t := cfg.timing(o.ttl)

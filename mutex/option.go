@@ -54,6 +54,8 @@ func WithWait(d time.Duration) Option {
 // WithStandby marks a worker that waits or holds for days, such as a candidate for leader or the consumer of a partition.
 // It waits without a limit, in spite of [WithWait], and for as long as the repair of a store that has worked takes. To a
 // [WaitTracer], such callers do not pile up, and their work is not one long trace. TryLock ignores the option.
+//
+// With [WithMinHold] it waits only if WithWait is given too. Otherwise it would do the work again after the hold.
 func WithStandby() Option { return func(o *options) { o.standby = true } }
 
 // noWait is the last option of a TryLock.

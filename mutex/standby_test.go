@@ -22,3 +22,17 @@ func TestTryLockNeverWaitsAsAStandby(t *testing.T) {
 		require.Zero(t, r.at())
 	})
 }
+
+func TestStandbyDoesNotRunATickAgain(t *testing.T) {
+	bubble(t, "unless it asks to wait", func(t *testing.T) {
+		r := newRig(t)
+		run := func(more ...Option) error {
+			return r.client(three()).Do(t.Context(), "job", workFor(0), append(more, WithMinHold(time.Minute), WithStandby())...)
+		}
+		require.NoError(t, run())
+		require.ErrorIs(t, run(), ErrHeld)
+		require.Zero(t, r.at())
+		require.NoError(t, run(WithWait(time.Second)))
+		require.GreaterOrEqual(t, r.at(), time.Minute)
+	})
+}
