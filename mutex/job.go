@@ -36,7 +36,7 @@ func (c *Client) Once(ctx context.Context, name string, hold time.Duration, fn f
 	return false, nil
 }
 
-// checkOnce comes after all other options. A joined call would set no hold, and a standby would wait until it is over.
+// checkOnce comes after all other options. A joined call would set no hold, and a standby may wait until it is over.
 func checkOnce(o *options) {
 	if o.join || o.standby {
 		o.errs = append(o.errs, fmt.Errorf("%w option of Once: with WithJoin or WithStandby, a tick could run twice", ErrInvalid))
@@ -141,6 +141,11 @@ func waitForStore(ctx context.Context, until time.Time, err error, attempt func(
 
 // certainlyFailed reports whether work with this error may be tried again. After a commit without an answer it may be done.
 func certainlyFailed(work error) bool {
-	commit, _ := work.(*UnavailableError) //nolint:errorlint // only DoTx's own error counts
-	return work != nil && (commit == nil || commit.Op != "commit")
+	switch work := work.(type) { //nolint:errorlint // only the own errors of DoTx and Write count
+	case nil, lostAfterWork:
+		return false
+	case *UnavailableError:
+		return work == nil || work.Op != "commit"
+	}
+	return true
 }

@@ -1,9 +1,11 @@
 package mutex
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -117,7 +119,8 @@ type writer struct {
 	*RWLock
 	timing timing
 
-	work context.Context // ends with the name or any slot
+	end  context.CancelCauseFunc // ends the name's context, and so that of each call that has joined it
+	work context.Context         // ends with the name, and before the slots are released
 	stop context.CancelCauseFunc
 	held Guards // one for each slot; nil until it is granted
 	lost bool   // a lock was lost during the wait for the others, so the writer has to begin again
@@ -125,7 +128,12 @@ type writer struct {
 
 // run reports whether it has called fn.
 func (w *writer) run(ctx context.Context, o options, fn func(context.Context) error) (bool, error) {
-	defer func() { _ = w.unlockSlots() }() // if the tracer panics
+	defer func() {
+		_ = w.unlockSlots() // if the tracer panics
+		if w.end != nil {
+			w.end(nil)
+		}
+	}()
 	r := w.client.traced(ctx, w.slots.label, o, w.lock)
 	if r.err != nil {
 		return false, r.err
@@ -134,6 +142,8 @@ func (w *writer) run(ctx context.Context, o options, fn func(context.Context) er
 		defer func() { // before the name, so that the next writer finds them free
 			switch loss := w.unlockSlots(); {
 			case !errors.Is(loss, ErrLost):
+			case err == nil:
+				err = lostAfterWork{loss}
 			case errors.Is(err, context.Canceled):
 				err = loss
 			default:
@@ -144,10 +154,16 @@ func (w *writer) run(ctx context.Context, o options, fn func(context.Context) er
 	})
 }
 
+// lostAfterWork is the loss of a slot by a writer whose work has succeeded. It is no reason to do the work again.
+type lostAfterWork struct{ error }
+
+func (e lostAfterWork) Unwrap() error { return e.error }
+
 // lock takes the name, and then all slots at once, so it waits only as long as the slowest reader. Without the name, two
 // writers could each get some slots and wait for ever.
 func (w *writer) lock(ctx context.Context, o options) result {
 	began := time.Now()
+	o.parent, w.end = context.WithCancelCause(cmp.Or(o.parent, ctx))
 	r := w.client.begin(ctx, w.slots.label, nil, o, w.timing)
 	if r.err != nil {
 		return r
@@ -166,15 +182,19 @@ func (w *writer) lock(ctx context.Context, o options) result {
 		group.Go(func() error {
 			slot := w.client.wait(waiting, name, nil, o, w.timing)
 			if w.held[i] = slot.guard; slot.err == nil {
-				context.AfterFunc(slot.guard.Context(), func() { w.stop(context.Cause(slot.guard.Context())) }) // a reader may get it
+				context.AfterFunc(slot.guard.Context(), func() {
+					if err := slot.guard.Err(); errors.Is(err, ErrLost) { // a reader may get it
+						w.end(err)
+					}
+				})
 			}
 			return slot.err
 		})
 	}
 	err := group.Wait()
-	// A loss of an outer lock ends the work too, but then the name's context has ended and the name is not lost.
-	if cause := context.Cause(w.work); errors.Is(cause, ErrLost) && (r.guard.Err() == nil || errors.Is(r.guard.Err(), ErrLost)) {
-		w.lost, err = true, &UnavailableError{Op: "acquire", Err: errwrap.WithoutClass(cause)}
+	granted := slices.DeleteFunc(append(Guards{r.guard}, w.held...), func(g *Guard) bool { return g == nil })
+	if loss := granted.Err(); errors.Is(loss, ErrLost) {
+		w.lost, err = true, &UnavailableError{Op: "acquire", Err: errwrap.WithoutClass(loss)}
 	}
 	if err == nil {
 		return r

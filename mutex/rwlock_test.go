@@ -76,6 +76,30 @@ func TestRWLock(t *testing.T) {
 			require.NotErrorIs(t, err, context.Canceled)
 			require.Empty(t, r.rowNames())
 		},
+		"a lost slot ends a call that has joined with a detached context": func(t *testing.T, r *rig, open func() *RWLock) {
+			l := open()
+			err := l.Write(ctx, func(work context.Context) error {
+				return l.client.Do(context.WithoutCancel(work), "catalog", func(joined context.Context) error {
+					_, err := r.mem.Break(ctx, "catalog/reader 2", r.owner("catalog/reader 2"))
+					require.NoError(t, err)
+					time.Sleep(2 * time.Second)
+					assert.ErrorIs(t, context.Cause(joined), ErrLost)
+					return joined.Err()
+				}, WithJoin())
+			})
+			require.ErrorIs(t, err, ErrLost)
+		},
+		"after a lost slot, only work that has failed is done again": func(t *testing.T, r *rig, open func() *RWLock) {
+			job := []Option{WithMinHold(time.Hour), WithReopenOnFailure()}
+			for _, result := range []error{errors.New("failed"), nil} {
+				require.ErrorIs(t, open().Write(ctx, func(context.Context) error {
+					_, err := r.mem.Break(ctx, "catalog/reader 2", r.owner("catalog/reader 2"))
+					require.NoError(t, err)
+					return result
+				}, job...), ErrLost)
+			}
+			require.ErrorIs(t, open().Write(ctx, workFor(0), job...), ErrHeld)
+		},
 		"a writer that loses a lock while it waits begins again": func(t *testing.T, r *rig, open func() *RWLock) {
 			reader := mustLock(t, r.client(three()), "catalog/reader 1")
 			for i, name := range []string{"catalog", "catalog/reader 2"} {
