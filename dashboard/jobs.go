@@ -32,10 +32,7 @@ func newRun(r jobs.Run) run {
 func stamp(t time.Time) string { return t.UTC().Format("Jan 2, 15:04:05 UTC") }
 
 func (p *page) addJob(h jobs.History) {
-	now, ran := h.Last()
-	if !ran || h[0].Outcome == jobs.Paused && h[0].Took > h[0].Age {
-		now = h[0]
-	}
+	now := h.Current()
 	row := jobRow{Name: humanize.Text(now.Name), Now: newRun(now), Succeeded: "none known"}
 	if success, ok := h.Success(); ok {
 		row.Succeeded = humanize.Ago(success.Age - success.Took)

@@ -14,6 +14,7 @@ type duration time.Duration
 
 // Set implements [pflag.Value].
 func (d *duration) Set(text string) error {
+	text, negative := strings.CutPrefix(text, "-")
 	if strings.Trim(text, "0123456789.") == "" {
 		text += "s"
 	}
@@ -21,7 +22,7 @@ func (d *duration) Set(text string) error {
 	if err != nil {
 		return errors.New("use seconds, or a time with a unit such as 500ms, 10m, 1h30m or 3d")
 	}
-	if value < 0 {
+	if value < 0 || negative && value > 0 {
 		return errors.New("it must not be negative")
 	}
 	*d = duration(value)

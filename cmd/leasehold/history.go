@@ -82,7 +82,7 @@ func (a *app) printLastRuns(ctx context.Context, st store.Inspector, asJSON bool
 	case asJSON:
 		var last []jobs.Run
 		for _, history := range all {
-			last = append(last, history[0])
+			last = append(last, history.Current())
 		}
 		return a.printRunsAsJSON(last)
 	case len(all) == 0:
@@ -208,7 +208,7 @@ func (a *app) completeJob(cmd *cobra.Command, args []string, prefix string) (nam
 		all, _ := readHistories(ctx, st, prefix)
 		for _, history := range all {
 			if name := history[0].Name; display.Plain(name) == name { // skip text that could control the terminal
-				names = append(names, name+"\t"+history[0].Word())
+				names = append(names, name+"\t"+history.Current().Word())
 			}
 		}
 	})

@@ -21,6 +21,15 @@ type History []Run
 // Last returns the newest run that is no pause.
 func (h History) Last() (Run, bool) { return h.find(func(r Run) bool { return r.Outcome != Paused }) }
 
+// Current returns the pause that is in force, or else the last run. If there is neither, it is the last pause. h must
+// not be empty.
+func (h History) Current() Run {
+	if last, ran := h.Last(); ran && (h[0].Outcome != Paused || h[0].Took <= h[0].Age) {
+		return last
+	}
+	return h[0]
+}
+
 // Success returns the newest run that has succeeded.
 func (h History) Success() (Run, bool) {
 	return h.find(func(r Run) bool { return r.Outcome == Succeeded })

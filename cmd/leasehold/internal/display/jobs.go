@@ -70,15 +70,18 @@ func Runs(runs []jobs.Run, width int) string {
 	return fit(rows, width)
 }
 
-// LastRuns returns a table with the newest entry of each history.
+// LastRuns returns a table with the last run of each job. A pause in force takes the place of its outcome.
 func LastRuns(all []jobs.History, width int) string {
 	rows := [][]string{{"NAME", "LAST SUCCESS", "LAST RUN", "OUTCOME"}}
 	for _, h := range all {
-		succeeded := "none"
+		succeeded, ran := "none", "none"
+		if r, ok := h.Last(); ok {
+			ran = humanize.Ago(r.Age)
+		}
 		if r, ok := h.Success(); ok {
 			succeeded = humanize.Ago(r.Age - r.Took)
 		}
-		rows = append(rows, []string{Plain(h[0].Name), succeeded, humanize.Ago(h[0].Age), h[0].Summary()})
+		rows = append(rows, []string{Plain(h[0].Name), succeeded, ran, h.Current().Summary()})
 	}
 	return fit(rows, width)
 }
