@@ -18,8 +18,8 @@ import (
 	"github.com/aaravsoft/leasehold/store/internal/sweep"
 )
 
-// Store is a [store.Store] with all optional interfaces of package store, except those for replicas and diagnosis.
-// The zero value is an empty store. It must not be copied.
+// Store is a [store.Store] with all optional interfaces of package store, except [store.Confirmer], [store.Adviser]
+// and [store.Diagnoser]. The zero value is an empty store. It must not be copied.
 type Store struct {
 	mu     sync.Mutex
 	rows   map[string]store.Lease // Left and Token are zero here, and only set in answers

@@ -13,7 +13,8 @@ import (
 )
 
 // Store keeps leases in a file. It implements [store.Store], [store.Queuer], [store.Finisher], [store.Notifier],
-// [store.Passer], [store.Surveyor], [store.Fencer], [store.Inspector], [store.Adviser] and [store.Diagnoser].
+// [store.Passer], [store.Surveyor], [store.Fencer], [store.Inspector], [store.LineInspector], [store.Adviser] and
+// [store.Diagnoser].
 type Store struct {
 	path  string      // absolute
 	file  os.FileInfo // the file at the time of Open
