@@ -94,7 +94,7 @@ func (p *page) fill(snap snapshot) {
 			Name: humanize.Text(l.Name), Note: humanize.Text(l.Metadata),
 			Holder: humanize.Instance(l.Owner), Owner: humanize.Text(l.Owner), State: stateOf(stored, label), Label: label,
 			Since: l.Acquired.UTC(), Age: humanize.Age(l, l.Acquired), Left: humanize.Left(l),
-			Bar:     max(l.Left-time.Since(snap.at), 0).Milliseconds(), // or a shared reading would look like a renewal
+			Bar:     max(l.Left-time.Since(snap.at), 0).Milliseconds(), // or an earlier reading would look like a renewal
 			FullBar: max(l.Expires.Sub(l.Renewed).Milliseconds(), 1),
 		}
 		if r.Why = explanations[r.State]; label == "" || r.State == expired {

@@ -61,10 +61,10 @@ func (r *reader) read(ctx context.Context, prefix string) (snapshot, error) {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, readLimit, errSilent)
 	defer cancel()
-	shared := r.join(prefix)
+	joint := r.join(prefix)
 	select {
-	case <-shared.done:
-		return shared.snap, shared.err
+	case <-joint.done:
+		return joint.snap, joint.err
 	case <-ctx.Done():
 		return snapshot{}, context.Cause(ctx)
 	}
@@ -74,22 +74,22 @@ func (r *reader) read(ctx context.Context, prefix string) (snapshot, error) {
 func (r *reader) join(prefix string) *reading {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if shared := r.readings[prefix]; shared != nil {
-		return shared
+	if joint := r.readings[prefix]; joint != nil {
+		return joint
 	}
 	prefix = strings.Clone(prefix) // some frameworks use the bytes of a request again
-	shared := &reading{done: make(chan struct{})}
-	r.readings[prefix] = shared
+	joint := &reading{done: make(chan struct{})}
+	r.readings[prefix] = joint
 	go func() { // no viewer owns it: the first may leave while others wait
-		defer close(shared.done)
-		shared.snap, shared.err = r.ask(prefix)
+		defer close(joint.done)
+		joint.snap, joint.err = r.ask(prefix)
 		time.AfterFunc(shareFor, func() {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			delete(r.readings, prefix)
 		})
 	}()
-	return shared
+	return joint
 }
 
 // ask reads the store. A call that hangs keeps its slot, so such calls cannot pile up.

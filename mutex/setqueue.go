@@ -101,7 +101,7 @@ func (q *setQueue) follow(plan queue.Plan) bool {
 func (q *setQueue) tenureOf(b *queue.Bid) *tenure.Tenure {
 	if q.tenures[b] == nil {
 		line := ""
-		if b.SharedLine {
+		if b.SetLine {
 			line = q.set.line
 		}
 		q.tenures[b] = q.client.newTenure(b.Name, line, b.Claim, q.client.cfg.timing(b.Claim.TTL))
@@ -213,7 +213,7 @@ func (q *setQueue) answered(ctx context.Context, b *queue.Bid, a tenure.Answer, 
 		q.refuseNested()
 		q.rules.Notified = q.client.listener.active
 		q.rules.Refused(now, b, a.Held)
-		if a.Held.Next && !b.SharedLine || queue.FarBack(a.Held) { // stores report no releases for a shared line
+		if a.Held.Next && !b.SetLine || queue.FarBack(a.Held) { // stores report no releases for the line of a set
 			q.listenAfter(a.Held)
 		}
 	case tenure.Postponed:

@@ -16,7 +16,7 @@ import (
 type Kind int
 
 const (
-	// Outage passes when the server is back. It is the kind of every unknown error.
+	// Outage ends when the server is back. It is the kind of every unknown error.
 	Outage Kind = iota
 
 	// Contention means that the server works, but other sessions were in the way.
@@ -36,23 +36,23 @@ const (
 
 // Meaning is what an error means for a lease. The zero value is an outage.
 type Meaning struct {
-	Kind    Kind
-	Remedy  string        // what is wrong if the error stays, and what to do; {table} stands for the table's name
-	Passing string        // of Either and Refusal: the other cause, which passes by itself
-	Pause   time.Duration // how long to wait before the next request
+	Kind      Kind
+	Remedy    string        // what is wrong if the error stays, and what to do; {table} stands for the table's name
+	Transient string        // of Either and Refusal: the other cause, which ends by itself
+	Pause     time.Duration // how long to wait before the next request
 }
 
 // Wrong returns a meaning of the kind [Configuration].
 func Wrong(remedy string) Meaning { return Meaning{Kind: Configuration, Remedy: remedy} }
 
-// PassingOr returns a meaning of the kind [Either].
-func PassingOr(passing, remedy string) Meaning {
-	return Meaning{Kind: Either, Passing: passing, Remedy: remedy}
+// TransientOr returns a meaning of the kind [Either].
+func TransientOr(transient, remedy string) Meaning {
+	return Meaning{Kind: Either, Transient: transient, Remedy: remedy}
 }
 
 // Refused returns a meaning of the kind [Refusal].
-func Refused(passing, remedy string) Meaning {
-	return Meaning{Kind: Refusal, Passing: passing, Remedy: remedy}
+func Refused(transient, remedy string) Meaning {
+	return Meaning{Kind: Refusal, Transient: transient, Remedy: remedy}
 }
 
 // Failure is a call that has failed.
@@ -85,9 +85,9 @@ func (m Meaning) Classify(ctx context.Context, f Failure) error {
 		return &store.MisconfiguredError{Remedy: remedy, Err: f.Err}
 	case m.Kind == Refusal:
 		unavailable.RetryAfter = refusalPause
-		remedy = fmt.Sprintf("this client was accepted before, so %s; if not, %s", m.Passing, remedy)
+		remedy = fmt.Sprintf("this client was accepted before, so %s; if not, %s", m.Transient, remedy)
 	default:
-		remedy = fmt.Sprintf("%s; if not, %s", m.Passing, remedy)
+		remedy = fmt.Sprintf("%s; if not, %s", m.Transient, remedy)
 	}
 	if remedy != "" {
 		unavailable.Err = &AdviceError{Remedy: remedy, Err: f.Err}

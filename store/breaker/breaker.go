@@ -277,17 +277,17 @@ func (s *Store) count(began *Phase, verdict error) {
 	}
 }
 
-// Renew always passes.
+// Renew is never refused.
 func (s *Store) Renew(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
-	return s.pass(ctx, claims, s.inner.Renew)
+	return s.forward(ctx, claims, s.inner.Renew)
 }
 
-// Release always passes.
+// Release is never refused.
 func (s *Store) Release(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
-	return s.pass(ctx, claims, s.inner.Release)
+	return s.forward(ctx, claims, s.inner.Release)
 }
 
-func (s *Store) pass(ctx context.Context, claims []store.Claim,
+func (s *Store) forward(ctx context.Context, claims []store.Claim,
 	call func(context.Context, []store.Claim) ([]store.Result, error),
 ) ([]store.Result, error) {
 	report := s.bystander(ctx)
@@ -297,7 +297,7 @@ func (s *Store) pass(ctx context.Context, claims []store.Claim,
 	return results, err
 }
 
-// bystander reports on a renewal or release. These always pass, but count only while the breaker is closed, or
+// bystander reports on a renewal or release. These are never refused, but count only while the breaker is closed, or
 // half-open without an acquisition that could be the probe.
 func (s *Store) bystander(ctx context.Context) (report func(error)) {
 	if closed := *s.phase.Load() == Closed; closed || s.lacksProbe() {

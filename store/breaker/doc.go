@@ -2,7 +2,7 @@
 //
 // While the store is down, acquisitions fail at once instead of waiting for a timeout. When the store comes back, it
 // gets one probe instead of all requests at the same time. The breaker never costs a held lock, because renewals and
-// releases always pass.
+// releases are never refused.
 //
 // # What counts
 //

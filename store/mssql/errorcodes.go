@@ -38,16 +38,16 @@ var meanings = [...]struct {
 		servererr.Meaning{Pause: 5 * time.Second}},
 
 	// An outage or a wrong configuration.
-	{numbers(976, 982), servererr.PassingOr(failingOver, "this node is a secondary that cannot be read: connect to the primary, and give each "+
+	{numbers(976, 982), servererr.TransientOr(failingOver, "this node is a secondary that cannot be read: connect to the primary, and give each "+
 		"replica SECONDARY_ROLE (ALLOW_CONNECTIONS = READ_ONLY), which a Basic availability group does not offer, or resume its data movement")},
-	{numbers(978), servererr.PassingOr(failingOver, "this node is a secondary that needs read intent: connect to the primary, and give "+
+	{numbers(978), servererr.TransientOr(failingOver, "this node is a secondary that needs read intent: connect to the primary, and give "+
 		"each replica's address ApplicationIntent=ReadOnly")},
-	{numbers(979), servererr.PassingOr(failingOver, "this node is a primary that refuses read intent: give it PRIMARY_ROLE (ALLOW_CONNECTIONS = ALL)")},
-	{numbers(3906), servererr.PassingOr(failingOver, "the database is read-only: connect to the primary, without ApplicationIntent=ReadOnly")},
-	{numbers(4060, 4061, 4063, 911), servererr.PassingOr(starting, "the database does not exist, or this login has no user in it: check its name, or create the user")},
-	{numbers(4062, 4064), servererr.PassingOr(starting, "this login must not use its default database: name another one with database=NAME")},
-	{numbers(9002), servererr.PassingOr("a backup or the end of a transaction may free the log soon", "the transaction log is full: back it up, or let it grow")},
-	{numbers(17892), servererr.PassingOr("this login may have too many sessions at the moment", "a logon trigger refuses this login: see the server's error log")},
+	{numbers(979), servererr.TransientOr(failingOver, "this node is a primary that refuses read intent: give it PRIMARY_ROLE (ALLOW_CONNECTIONS = ALL)")},
+	{numbers(3906), servererr.TransientOr(failingOver, "the database is read-only: connect to the primary, without ApplicationIntent=ReadOnly")},
+	{numbers(4060, 4061, 4063, 911), servererr.TransientOr(starting, "the database does not exist, or this login has no user in it: check its name, or create the user")},
+	{numbers(4062, 4064), servererr.TransientOr(starting, "this login must not use its default database: name another one with database=NAME")},
+	{numbers(9002), servererr.TransientOr("a backup or the end of a transaction may free the log soon", "the transaction log is full: back it up, or let it grow")},
+	{numbers(17892), servererr.TransientOr("this login may have too many sessions at the moment", "a logon trigger refuses this login: see the server's error log")},
 
 	{contention, servererr.Meaning{Kind: servererr.Contention}},
 
@@ -90,7 +90,7 @@ var meanings = [...]struct {
 	), servererr.Wrong(notOurTable)},
 
 	// Usually the consequence of an error above.
-	{brokenTransaction, servererr.PassingOr("the server may have interrupted the transaction", notOurTable)},
+	{brokenTransaction, servererr.TransientOr("the server may have interrupted the transaction", notOurTable)},
 }
 
 // handshakeMeanings says what a [handshakeError] means. The driver reports these errors only as text. The first row
@@ -99,7 +99,7 @@ var handshakeMeanings = [...]struct {
 	text string
 	servererr.Meaning
 }{
-	{"no instance matching", servererr.PassingOr("the instance may be restarting",
+	{"no instance matching", servererr.TransientOr("the instance may be restarting",
 		"SQL Server Browser does not know the instance: check its name and that TCP/IP is enabled for it, or name its port")},
 	{"negative serial number", servererr.Wrong("the server's certificate has a negative serial number, which Go refuses: " +
 		"give the server a new certificate, or run this program with GODEBUG=x509negativeserial=1")},

@@ -36,7 +36,7 @@ var meanings = []struct {
 
 	// An outage or a wrong configuration.
 	{[]uint16{1036, 1290, 1792, 1836, 1874}, notPrimary},
-	{[]uint16{1021, 1114}, servererr.PassingOr("the server may free some space soon", "its disk is full: delete something, or enlarge it")},
+	{[]uint16{1021, 1114}, servererr.TransientOr("the server may free some space soon", "its disk is full: delete something, or enlarge it")},
 	{[]uint16{1040, 1203, 1226}, servererr.Meaning{Remedy: "if this happens often, raise max_connections or the limits of the user, or lower Config.MaxConns"}},
 
 	// Refused logins.
@@ -44,7 +44,7 @@ var meanings = []struct {
 		"the server has refused the login: check user and password, the hosts of the account, and whether it requires TLS")},
 	{[]uint16{1044}, servererr.Refused(maintenance, "there is no such database, or this user has no permission in it: "+grantThem)},
 	{[]uint16{noSuchDatabase}, servererr.Refused("the database may be being restored", "there is no such database on the server")},
-	{[]uint16{1129}, servererr.PassingOr(maintenance, "the server has blocked this host after too many broken logins: empty its host cache")},
+	{[]uint16{1129}, servererr.TransientOr(maintenance, "the server has blocked this host after too many broken logins: empty its host cache")},
 	{[]uint16{1130}, servererr.Refused(maintenance, "no account allows logins from this host: CREATE USER 'NAME'@'HOST'")},
 	{[]uint16{3118, 3955, 4150, 4151}, servererr.Refused(maintenance, "the account is locked: ALTER USER … ACCOUNT UNLOCK")},
 	{[]uint16{1820, 1862}, servererr.Refused("the password may be being changed", "the password has expired: ALTER USER … IDENTIFIED BY …")},
@@ -69,7 +69,7 @@ const (
 )
 
 var (
-	notPrimary = servererr.PassingOr("the database may be failing over", "the server is read-only: give the address of the primary; "+
+	notPrimary = servererr.TransientOr("the database may be failing over", "the server is read-only: give the address of the primary; "+
 		"a program that only reads may add allow-replica=true")
 	notSafe  = servererr.Wrong("this server cannot keep locks: use MySQL 8.0 or MariaDB 10.11 or later, with one primary")
 	wrongTLS = servererr.Refused("the server may be getting a new certificate",

@@ -136,7 +136,7 @@ func (b *batch) ask(ctx context.Context, queue *share.Queue[store.Claim, outcome
 // send sends a statement with this lock timeout. It takes the claims when it has a connection.
 func (b *batch) send(ctx context.Context, sql string, timeout time.Duration, take func() []store.Claim) (outcomes []outcome, err error) {
 	channel, answered := b.channel, false
-	c := call{op: b.op, release: b.release, planned: true, sql: sql, lateArgs: func() []any {
+	c := call{op: b.op, release: b.release, planned: true, sql: sql, compose: func() []any {
 		claims := take()
 		outcomes = make([]outcome, len(claims))
 		return append([]any{column(claims, nameOf), column(claims, ownerOf)}, b.args(claims, setting(timeout), channel)...)

@@ -72,7 +72,7 @@ type locker struct {
 const opBlocked = "look for open transactions"
 
 func (s *Store) findLockers(ctx context.Context, statement string) (lockers []locker, err error) {
-	err = s.pool.query(ctx, call{op: opBlocked, other: true, ends: true, sql: statement, args: []any{s.table.String()}}, func(rows pgx.Rows) error {
+	err = s.pool.query(ctx, call{op: opBlocked, other: true, cancel: true, sql: statement, args: []any{s.table.String()}}, func(rows pgx.Rows) error {
 		var l locker
 		err := rows.Scan(&l.ID, &l.User, &l.Program, &l.Host, &l.State, &l.transaction, &l.wholeTable)
 		lockers = append(lockers, l)
@@ -100,7 +100,7 @@ func (s *Store) findBlock(ctx context.Context, name string) (*servererr.BlockedE
 		return nil, err
 	}
 	var transaction string
-	err = s.pool.query(ctx, call{op: opBlocked, other: true, ends: true, sql: s.table.script(lockedRowSQL), args: []any{name}},
+	err = s.pool.query(ctx, call{op: opBlocked, other: true, cancel: true, sql: s.table.script(lockedRowSQL), args: []any{name}},
 		func(rows pgx.Rows) error { return rows.Scan(&name, &transaction) })
 	if err != nil || transaction == "" {
 		return nil, err

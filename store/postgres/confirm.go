@@ -80,7 +80,7 @@ func (n node) Look(ctx context.Context, leases []store.Lease, grants bool) (serv
 	for i, lease := range leases {
 		names[i], owners[i] = lease.Name, lease.Owner
 	}
-	c := call{op: "confirm", other: grants, ends: true, planned: true, sql: n.look, args: []any{names, owners}}
+	c := call{op: "confirm", other: grants, cancel: true, planned: true, sql: n.look, args: []any{names, owners}}
 	err := n.pool.query(ctx, c, func(rows pgx.Rows) error {
 		var ordinal int
 		var started time.Time

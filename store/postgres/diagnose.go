@@ -37,7 +37,7 @@ func (s *Store) Diagnose(ctx context.Context) []store.Finding { return s.server.
 // replicated looks for a follower for which commits may not wait.
 func (s *Store) replicated(ctx context.Context) string {
 	var found bool
-	err := s.pool.query(ctx, call{op: "find standbys", other: true, ends: true, sql: standbysSQL}, func(rows pgx.Rows) error { return rows.Scan(&found) })
+	err := s.pool.query(ctx, call{op: "find standbys", other: true, cancel: true, sql: standbysSQL}, func(rows pgx.Rows) error { return rows.Scan(&found) })
 	if err != nil || !found { // an administrator may have closed the view
 		return ""
 	}
@@ -48,7 +48,7 @@ func (s *Store) replicated(ctx context.Context) string {
 func (n node) Describe(ctx context.Context) (d server.Description, err error) {
 	var started time.Time
 	var version, database, user string
-	err = n.pool.query(ctx, call{op: "first query", other: true, ends: true, sql: nodeSQL}, func(rows pgx.Rows) error {
+	err = n.pool.query(ctx, call{op: "first query", other: true, cancel: true, sql: nodeSQL}, func(rows pgx.Rows) error {
 		return rows.Scan(&started, &version, &database, &user, &d.Replica, &d.Now)
 	})
 	d.Name = serverName(started)
@@ -122,7 +122,7 @@ func (s *Store) diagnoseTokens(ctx context.Context) store.Finding {
 
 func (s *Store) diagnoseSettings(ctx context.Context) []store.Finding {
 	var fsync, level string
-	err := s.pool.query(ctx, call{op: "read the settings", other: true, ends: true, sql: serverSettingsSQL},
+	err := s.pool.query(ctx, call{op: "read the settings", other: true, cancel: true, sql: serverSettingsSQL},
 		func(rows pgx.Rows) error { return rows.Scan(&fsync, &level) })
 	if err != nil {
 		return []store.Finding{servererr.FailedCheck("settings", err)}

@@ -44,8 +44,8 @@ var loginMeanings = []errorRow{
 	{"42501", "parameter", wrongParameter},
 	{"42501", "", servererr.Refused(maintenance, "this user must not connect to the database: GRANT CONNECT ON DATABASE … TO the user")},
 	{"0A 22 42 55P02", "", wrongParameter},
-	{"55000", "", servererr.PassingOr(maintenance, "the database accepts no connections: name another one, or ALTER DATABASE … ALLOW_CONNECTIONS true")},
-	{"P0", "", servererr.PassingOr(maintenance, "a login trigger refuses this user: see the server's log")},
+	{"55000", "", servererr.TransientOr(maintenance, "the database accepts no connections: name another one, or ALTER DATABASE … ALLOW_CONNECTIONS true")},
+	{"P0", "", servererr.TransientOr(maintenance, "a login trigger refuses this user: see the server's log")},
 	{"53300", "", servererr.Meaning{Remedy: "if this happens often, raise max_connections, or the CONNECTION LIMIT of the user or the database"}},
 }
 
@@ -59,8 +59,8 @@ var statementMeanings = []errorRow{
 
 	// An outage or a wrong configuration.
 	{readOnly, "", notPrimary},
-	{"53100", "", servererr.PassingOr("the server may free some space soon", "its disk is full: delete something, or enlarge it")},
-	{"53400 54", "", servererr.PassingOr("the server may be catching up with its clean-up", "it has reached one of its limits: see its log")},
+	{"53100", "", servererr.TransientOr("the server may free some space soon", "its disk is full: delete something, or enlarge it")},
+	{"53400 54", "", servererr.TransientOr("the server may be catching up with its clean-up", "it has reached one of its limits: see its log")},
 
 	// Wrong configurations.
 	{"42P01 3F000", "", servererr.Wrong("the table {table}, or its sequence, is missing: create it with leasehold schema --apply, or in Go with EnsureSchema")},
@@ -92,7 +92,7 @@ var (
 	wrongParameter = servererr.Wrong("the server, or a pooler in front of it, does not accept a parameter of the connection string: remove that parameter")
 	wrongTLS       = servererr.Refused("the server may be getting a new certificate", "the server was reached, but the encrypted connection failed: "+
 		"check its certificate (sslrootcert, sslmode=verify-full), and whether the server has TLS at all (sslmode)")
-	notPrimary = servererr.PassingOr("the database may be failing over", "the server refuses changes: for a standby, name all nodes, "+
+	notPrimary = servererr.TransientOr("the database may be failing over", "the server refuses changes: for a standby, name all nodes, "+
 		"postgres://USER@A,B,C/DATABASE; for a primary, check default_transaction_read_only; a program that only reads "+
 		"may add target_session_attrs=prefer-standby")
 	notOurTable = servererr.Wrong("the table {table} is not as the script of Schema creates it, or has constraints or triggers of " +

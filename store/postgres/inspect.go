@@ -44,7 +44,7 @@ func (s *Store) breakRow(ctx context.Context, c store.Claim) (store.Lease, error
 
 // one returns the only row that answers an operator's call, or the zero Lease.
 func (s *Store) one(ctx context.Context, c call) (store.Lease, error) {
-	c.other, c.ends, c.planned = true, true, true
+	c.other, c.cancel, c.planned = true, true, true
 	var r row
 	err := s.pool.query(ctx, c, r.scanner(nil))
 	return r.lease, err
@@ -52,7 +52,7 @@ func (s *Store) one(ctx context.Context, c call) (store.Lease, error) {
 
 // page is an [inspect.Pager].
 func (s *Store) page(ctx context.Context, prefix, after string) (page []store.Lease, more bool, err error) {
-	c := call{op: "list", other: true, ends: true, planned: true, sql: s.sql.list, args: []any{after, prefix}}
+	c := call{op: "list", other: true, cancel: true, planned: true, sql: s.sql.list, args: []any{after, prefix}}
 	err = s.pool.query(ctx, c, func(rows pgx.Rows) error {
 		var r row
 		err := r.scan(rows, nil)

@@ -166,12 +166,12 @@ type call struct {
 	op      string
 	release bool // it ends a lease; see [quotas]
 	other   bool // neither renewal nor release
-	ends    bool // cancelled when the caller's context ends, even after it was sent
+	cancel  bool // cancelled when the caller's context ends, even after it was sent
 	sql     string
 	args    []any
 
-	lateArgs func() []any // replaces args; it is called when the call has a connection
-	planned  bool         // planSQL goes before it
+	compose func() []any // replaces args; it is called when the call has a connection
+	planned bool         // planSQL goes before it
 }
 
 // query sends a statement, and calls scan for each row of its answer. Its errors have their class.
@@ -214,7 +214,7 @@ func (p *pool) send(ctx context.Context, c call, sent *bool, scan func(pgx.Rows)
 			hangUp(conn.Conn())
 		}
 		// A caller that leaves costs its connection, but that says nothing about the others.
-		left := c.ends && errors.Is(ctx.Err(), context.Canceled)
+		left := c.cancel && errors.Is(ctx.Err(), context.Canceled)
 		if p.own && conn.Conn().IsClosed() && !left {
 			p.closeIdle()
 		}
@@ -284,10 +284,10 @@ func (p *pool) take(ctx context.Context, c call) (*pgxpool.Conn, error) {
 	return p.waiters.wait(ctx, p.waiters.releases)
 }
 
-// giveBack passes a connection to a call that waits for one, or returns it to the pool.
+// giveBack hands a connection to a call that waits for one, or returns it to the pool.
 func (p *pool) giveBack(conn *pgxpool.Conn) {
 	if session := conn.Conn().PgConn(); p.own && !session.IsClosed() && session.TxStatus() == 'I' {
-		p.waiters.pass(conn)
+		p.waiters.give(conn)
 	} else {
 		conn.Release()
 	}
@@ -312,12 +312,12 @@ func (p *pool) exchange(ctx context.Context, conn *pgxpool.Conn, plain bool, c c
 	caller := ctx
 	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), silence, errSilent)
 	defer cancel()
-	if c.ends {
+	if c.cancel {
 		defer p.endWith(caller, cancel)()
 	}
 	defer context.AfterFunc(p.life, cancel)()
-	if c.lateArgs != nil {
-		c.args = c.lateArgs()
+	if c.compose != nil {
+		c.args = c.compose()
 	}
 	var err error
 	switch {
@@ -331,7 +331,7 @@ func (p *pool) exchange(ctx context.Context, conn *pgxpool.Conn, plain bool, c c
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, errSilent) {
 		return errors.Join(cause, err)
 	}
-	if errors.Is(err, context.Canceled) && c.ends && caller.Err() != nil {
+	if errors.Is(err, context.Canceled) && c.cancel && caller.Err() != nil {
 		return caller.Err()
 	}
 	return err

@@ -65,7 +65,7 @@ func (w *waiters[Conn]) wait(ctx context.Context, list waitList[Conn]) (Conn, er
 		case own <- result{conn, err}:
 		case <-ctx.Done():
 			if err == nil {
-				w.pass(conn)
+				w.give(conn)
 			}
 		}
 	})
@@ -83,8 +83,8 @@ func (w *waiters[Conn]) wait(ctx context.Context, list waitList[Conn]) (Conn, er
 	}
 }
 
-// pass gives a connection to a waiting call, or makes it idle. Renewals come first, then releases.
-func (w *waiters[Conn]) pass(conn Conn) {
+// give hands a connection to a waiting call, or makes it idle. Renewals come first, then releases.
+func (w *waiters[Conn]) give(conn Conn) {
 	for _, freed := range []chan Conn{w.renewals.freed, w.releases.freed, w.others.freed} {
 		select {
 		case freed <- conn:

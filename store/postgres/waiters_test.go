@@ -36,7 +36,7 @@ func TestWaitingForAConnection(t *testing.T) {
 		conn, err := w.wait(ctx, list)
 		if err == nil {
 			time.Sleep(time.Millisecond)
-			w.pass(conn)
+			w.give(conn)
 		}
 		return err
 	}

@@ -8,9 +8,9 @@ import (
 
 // Bid is an attempt to get one name of a [Set]. Each bid has an owner id of its own, so no two grants can share a row.
 type Bid struct {
-	Name       string
-	Claim      Claim
-	SharedLine bool // its claim is in the line of the whole set, not in that of its name
+	Name    string
+	Claim   Claim
+	SetLine bool // its claim is in the line of the whole set, not in that of its name
 
 	// For the request in flight, as in [Step]:
 	Waits  bool

@@ -56,13 +56,13 @@ func (s *Set) stand(now time.Time, p *Plan) {
 		if !ok {
 			return
 		}
-		l.bid, l.changeTo = &Bid{Name: name, Claim: claim, SharedLine: s.large() && name != l.changeTo}, ""
+		l.bid, l.changeTo = &Bid{Name: name, Claim: claim, SetLine: s.large() && name != l.changeTo}, ""
 	}
 	l.again = false
 	s.ask(now, s.since, l.bid, nil, p)
 }
 
-// nextLine returns the name to ask for. In a shared line any would do. But the store spaces requests by the age of the
+// nextLine returns the name to ask for. In the line of a set any would do. But the store spaces requests by the age of the
 // lease (rule S16), and the latest lease tells it best how fast the line moves.
 func (s *Set) nextLine() (name string, ok bool) {
 	l := &s.line
@@ -96,7 +96,7 @@ func (s *Set) refusedInLine(now, sent time.Time, why *store.HeldError) {
 		}
 		s.tryOtherLines(now)
 		return
-	case l.bid.SharedLine:
+	case l.bid.SetLine:
 		l.askAt = now.Add(notifiedNext) // only to keep the place: surveys find the free names
 	case l.again:
 		l.askAt = now
@@ -118,7 +118,7 @@ func (s *Set) tryOtherLines(now time.Time) {
 	}
 }
 
-// observe notes a lease of the set. A process may be next in vain: behind a holder that never unlocks, or in the shared
+// observe notes a lease of the set. A process may be next in vain: behind a holder that never unlocks, or in the set's
 // line, which a Lock of one name does not see. So it changes to the line of a name that goes from hand to hand meanwhile.
 func (s *Set) observe(lease store.Lease) {
 	l := &s.line
@@ -127,7 +127,7 @@ func (s *Set) observe(lease store.Lease) {
 	}
 	since, seen := l.grants[lease.Name]
 	switch {
-	case l.bid.SharedLine:
+	case l.bid.SetLine:
 		since = l.nextSince // any name should have gone to this process
 	case lease.Name == l.bid.Name:
 		return

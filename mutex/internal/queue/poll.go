@@ -75,20 +75,20 @@ func (p *poll) wait() time.Duration {
 }
 
 const (
-	maxPass   = time.Second // after passing the name from caller to caller for this long …
+	maxKept   = time.Second // after keeping the name among its callers for this long …
 	fairShare = 20          // … the process pauses for 1/20 of that time
 )
 
-// fairPause returns how long a process leaves a released name free, if it has passed it from caller to caller since
-// *pass. On a store without places, other processes can get the name only then.
-func fairPause(pass *time.Time, now time.Time) time.Duration {
-	if pass.IsZero() {
-		*pass = now
+// fairPause returns how long a process leaves a released name free, if it has kept it among its callers for
+// too long. On a store without places, other processes can get the name only then.
+func fairPause(since *time.Time, now time.Time) time.Duration {
+	if since.IsZero() {
+		*since = now
 	}
-	passed := now.Sub(*pass)
-	if passed < maxPass {
+	kept := now.Sub(*since)
+	if kept < maxKept {
 		return 0
 	}
-	*pass = time.Time{}
-	return min(passed/fairShare, backoff.Retries.Max) // by then each waiting process has asked
+	*since = time.Time{}
+	return min(kept/fairShare, backoff.Retries.Max) // by then each waiting process has asked
 }

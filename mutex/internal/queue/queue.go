@@ -35,14 +35,14 @@ type Queue struct {
 
 	unused bool // nobody wanted the last grant, so there is no reason yet to refuse a caller
 
-	sent     time.Time       // when the last request was sent
-	took     time.Duration   // how long its answer took; if it was cancelled, at least this long
-	granted  time.Time       // when this process last got the name
-	released time.Time       // when it last gave it back
-	hold     time.Duration   // the time between the two
-	window   reacquireWindow // used if the store keeps places
-	passed   time.Duration   // the holds in a row that have ended with a Successor
-	pass     time.Time       // used without places: since when this process has passed the name from caller to caller; zero: it has not
+	sent      time.Time       // when the last request was sent
+	took      time.Duration   // how long its answer took; if it was cancelled, at least this long
+	granted   time.Time       // when this process last got the name
+	released  time.Time       // when it last gave it back
+	hold      time.Duration   // the time between the two
+	window    reacquireWindow // used if the store keeps places
+	passed    time.Duration   // the holds in a row that have ended with a Successor
+	keptSince time.Time       // used without places: since when the name has gone from caller to caller of this process; zero: it has not
 }
 
 type state uint8
@@ -220,7 +220,7 @@ func (q *Queue) giveBack(now time.Time) {
 // Refused reports that another owner has the name, or is next in line. The request was sent at sent.
 func (q *Queue) Refused(now, sent time.Time, why *store.HeldError) {
 	q.took = now.Sub(q.sent)
-	q.state, q.pass = idle, time.Time{}
+	q.state, q.keptSince = idle, time.Time{}
 	q.owner.refused = true
 	q.poll.refused(now, sent, why, q.Notified)
 	q.poll.askAt = q.Beat.join(now, q.poll.askAt)
@@ -231,7 +231,7 @@ func (q *Queue) Refused(now, sent time.Time, why *store.HeldError) {
 
 // Failed reports that the store did not answer, or asks for a pause of after.
 func (q *Queue) Failed(now time.Time, after time.Duration) {
-	q.state, q.pass = idle, time.Time{}
+	q.state, q.keptSince = idle, time.Time{}
 	if q.owner.spent = q.cancelled; q.cancelled { // the request hangs: go on without it
 		q.poll.askAt = now
 		return

@@ -55,14 +55,14 @@ func (q *Queue) Released(now time.Time) {
 		q.window = reacquireWindow{}
 	}
 	if !q.Places && q.count() > 0 {
-		q.poll.askAt = now.Add(fairPause(&q.pass, now))
+		q.poll.askAt = now.Add(fairPause(&q.keptSince, now))
 	}
 }
 
 // Lost reports that this process has lost the name. Its row may still be there.
 func (q *Queue) Lost(now time.Time) {
 	q.endHold(now)
-	q.window, q.pass = reacquireWindow{}, time.Time{}
+	q.window, q.keptSince = reacquireWindow{}, time.Time{}
 }
 
 func (q *Queue) endHold(now time.Time) {

@@ -83,7 +83,7 @@ func (s *Set) retake(now time.Time, p *Plan) {
 		case now.Before(last.windowEnds):
 			b.windowSince, b.windowEnds, since = last.windowSince, last.windowEnds, last.windowSince
 		case s.large():
-			f.at = now // a request in the shared line would overtake a process that waits for just this name
+			f.at = now // a request in the line of the set would overtake a process that waits for just this name
 			continue
 		}
 		if !s.try(now, since, b, c, p) {
@@ -102,7 +102,7 @@ func (s *Set) take(now time.Time, p *Plan) {
 		if c == nil || s.holdsBack(now, p) {
 			return
 		}
-		if !s.try(now, s.since, &Bid{Name: f.free[0], Claim: c.Claim, SharedLine: s.large() && !s.passesLine(now)}, c, p) {
+		if !s.try(now, s.since, &Bid{Name: f.free[0], Claim: c.Claim, SetLine: s.large() && !s.overtakes(now)}, c, p) {
 			return
 		}
 		if p.Ask != nil {
@@ -123,10 +123,10 @@ func (s *Set) holdsBack(now time.Time, p *Plan) bool {
 	return s.flight.awaited.Len() >= most+s.flight.late.Len() || shares && most < maxTakes && !p.due(now, f.takeAt)
 }
 
-// passesLine reports whether the process takes a free name without regard to the shared line. The one that is next does:
+// overtakes reports whether the process takes a free name without regard to the line of the set. The one that is next does:
 // its own place has another owner id, and would refuse it. Others do while enough names are left for that one, but only
 // after a wait or a grant. Otherwise processes that unlock at the same moment would keep their names for ever.
-func (s *Set) passesLine(now time.Time) bool {
+func (s *Set) overtakes(now time.Time) bool {
 	return s.line.isNext || len(s.search.free) > 3 && (s.search.hits > 0 || now.Sub(s.since) > store.PlaceTTL)
 }
 

@@ -37,7 +37,7 @@ type Set struct {
 	took, hold time.Duration // of the last request, and of the last lock
 	failures   int           // in a row
 	paused     time.Time     // until then only a new hurried caller causes requests
-	pass       time.Time     // as in [Queue]
+	keptSince  time.Time     // as in [Queue]
 }
 
 // Plan is what to do now for a [Set]. It has at most one request. After sending that, call Next again.
@@ -140,7 +140,7 @@ func (s *Set) windDown(now time.Time, p *Plan) {
 	if !p.due(now, s.idle.Add(linger(s.took))) {
 		return
 	}
-	s.search, s.pass = search{sent: s.search.sent}, time.Time{}
+	s.search, s.keptSince = search{sent: s.search.sent}, time.Time{}
 	p.Stop = len(s.bids) > 0 || !s.search.sent.IsZero()
 	p.Done = !p.Stop && len(s.held) == 0
 }
@@ -189,7 +189,7 @@ func (s *Set) Granted(now time.Time, b *Bid) *Caller {
 func (s *Set) Refused(now time.Time, b *Bid, why *store.HeldError) {
 	sent := b.sent
 	s.answer(now, b)
-	s.failures, s.pass = 0, time.Time{}
+	s.failures, s.keptSince = 0, time.Time{}
 	if b == s.line.bid {
 		s.refusedInLine(now, sent, why)
 		return
@@ -197,7 +197,7 @@ func (s *Set) Refused(now time.Time, b *Bid, why *store.HeldError) {
 	s.giveUp(b)
 	switch {
 	case b.retakes || b.Waits: // no survey has suggested the name
-	case b.SharedLine && why.Reserved:
+	case b.SetLine && why.Reserved:
 		s.search.free = nil // they are all for the process that is next
 	default:
 		s.miss(now)
@@ -222,7 +222,7 @@ func (s *Set) Busy(now time.Time, b *Bid) {
 func (s *Set) Failed(now time.Time, b *Bid, after time.Duration) {
 	s.answer(now, b)
 	s.pause(now, after)
-	if s.line.bid == nil && s.places && b.SharedLine == s.large() {
+	if s.line.bid == nil && s.places && b.SetLine == s.large() {
 		s.line.bid, b.retakes = b, false // ask again with its owner id: the name may have been granted
 	}
 	if b == s.line.bid {
@@ -281,7 +281,7 @@ func (s *Set) Released(now time.Time, b *Bid) {
 	if s.places {
 		return
 	}
-	if pause := fairPause(&s.pass, now); pause > 0 {
+	if pause := fairPause(&s.keptSince, now); pause > 0 {
 		s.paused = now.Add(pause)
 	}
 }

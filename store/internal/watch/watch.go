@@ -104,7 +104,7 @@ func (w *Watch) wake() {
 func (w *Watch) Answered(c store.Claim, err error) {
 	held, refused := errors.AsType[*store.HeldError](err)
 	switch {
-	case refused && held.Next && c.Line == "": // the process that is next in a shared line would take any of many names
+	case refused && held.Next && c.Line == "": // the process that is next in the line of a set would take any of many names
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if len(w.listeners) > 0 {
