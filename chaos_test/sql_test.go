@@ -60,7 +60,8 @@ func requireCrowds(t *testing.T, runs ...history.History) {
 		for _, h := range runs {
 			most = max(most, largestCrowd(h, op))
 		}
-		require.GreaterOrEqual(t, most, 4, "the most calls of %s that were in one store at once", op)
+		t.Logf("up to %d calls of %s were in one store at once", most, op)
+		require.GreaterOrEqual(t, most, 4)
 	}
 }
 
