@@ -46,7 +46,9 @@ func (p *page) addJob(h jobs.History) {
 	case jobs.Succeeded:
 	case jobs.Paused:
 		row.Now.Took = "until " + stamp(now.Began.Add(now.Took))
-		p.Paused++
+		if h.Paused() {
+			p.Paused++
+		}
 	default:
 		p.Failing++
 	}

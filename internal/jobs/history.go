@@ -21,10 +21,13 @@ type History []Run
 // Last returns the newest run that is no pause.
 func (h History) Last() (Run, bool) { return h.find(func(r Run) bool { return r.Outcome != Paused }) }
 
+// Paused reports whether a pause is in force.
+func (h History) Paused() bool { return len(h) > 0 && h[0].Outcome == Paused && h[0].Took > h[0].Age }
+
 // Current returns the pause that is in force, or else the last run. If there is neither, it is the last pause. h must
 // not be empty.
 func (h History) Current() Run {
-	if last, ran := h.Last(); ran && (h[0].Outcome != Paused || h[0].Took <= h[0].Age) {
+	if last, ran := h.Last(); ran && !h.Paused() {
 		return last
 	}
 	return h[0]

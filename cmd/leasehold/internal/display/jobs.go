@@ -74,14 +74,17 @@ func Runs(runs []jobs.Run, width int) string {
 func LastRuns(all []jobs.History, width int) string {
 	rows := [][]string{{"NAME", "LAST SUCCESS", "LAST RUN", "OUTCOME"}}
 	for _, h := range all {
-		succeeded, ran := "none", "none"
+		succeeded, ran, result := "none", "none", "none"
 		if r, ok := h.Last(); ok {
-			ran = humanize.Ago(r.Age)
+			ran, result = humanize.Ago(r.Age), r.Summary()
+		}
+		if h.Paused() {
+			result = h[0].Summary()
 		}
 		if r, ok := h.Success(); ok {
 			succeeded = humanize.Ago(r.Age - r.Took)
 		}
-		rows = append(rows, []string{Plain(h[0].Name), succeeded, ran, h.Current().Summary()})
+		rows = append(rows, []string{Plain(h[0].Name), succeeded, ran, result})
 	}
 	return fit(rows, width)
 }
