@@ -119,12 +119,12 @@ func TestCandidatesOutlastARestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := faultstore.Wrap(memory.New())
 		var leaders atomic.Int32
-		for range 3 {
+		for _, opts := range [][]mutex.Option{nil, nil, {mutex.WithMinHold(time.Second)}} {
 			campaign(t, st, func(ctx context.Context) error {
 				leaders.Add(1)
 				defer leaders.Add(-1)
 				return untilTheEnd(ctx)
-			})
+			}, opts...)
 		}
 		st.Add(faultstore.Fault{Ops: faultstore.All, Fail: &store.MisconfiguredError{Remedy: "create the table"}})
 		time.Sleep(20 * time.Minute)
