@@ -91,15 +91,8 @@ func TestRealServer(t *testing.T) {
 	})
 
 	t.Run("shared statements", func(t *testing.T) {
-		cfg := mssql.Config{Schema: "leasehold_test", Table: fmt.Sprintf("Shared %d", time.Now().UnixNano())}
 		link, over := linkTo(t, dsn)
-		s, err := mssql.Open(over, cfg)
-		require.NoError(t, err)
-		t.Cleanup(func() {
-			require.NoError(t, s.Close())
-			exec(t, db, "DROP TABLE [leasehold_test].["+cfg.Table+"]")
-		})
-		require.NoError(t, s.EnsureSchema(t.Context()))
+		s := onNewTable(t, db, over, mssql.Config{})
 		sharedCases(t, s, func(calls func()) int {
 			before := link.RoundTrips()
 			calls()
