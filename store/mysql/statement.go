@@ -31,8 +31,11 @@ SET NAMES utf8mb4, autocommit = 1, completion_type = 'NO_CHAIN', sql_mode = 'STR
 	// After an error the server skips the rest of a text, and the transaction stays open. If the client is paused then,
 	// wait_timeout makes the server hang up and roll back. Otherwise the client does: see [connection.QueryContext].
 	// All texts go on with the SET of [request.with].
-	begin  = primaryOnly + `, wait_timeout = 1; START TRANSACTION;`
-	commit = `COMMIT; SET wait_timeout = DEFAULT;`
+	//
+	// Only MariaDB reads the comments. They make the transaction one block, which it answers with one packet instead of one
+	// for each statement. The statements in it still have their own clock and snapshot.
+	begin  = primaryOnly + `, wait_timeout = 1; /*M! BEGIN NOT ATOMIC */ START TRANSACTION;`
+	commit = `COMMIT; SET wait_timeout = DEFAULT /*M! ; END */;`
 	answer = `SELECT @now, LAST_INSERT_ID(), @chosen, @rows`
 
 	readClock = `SET @now = UTC_TIMESTAMP(6);`
