@@ -47,8 +47,6 @@ type Queue[R, A any] struct {
 	// connection may be dead. It grows up to twentyfold on a slow server. Zero means never.
 	Overdue time.Duration
 
-	unused sync.Pool // of *caller
-
 	mu      sync.Mutex
 	waiting list.List       // of *caller, in order of arrival
 	senders []*caller[R, A] // in order of their start
@@ -63,7 +61,7 @@ type caller[R, A any] struct {
 	element *list.Element // nil once it has left Queue.waiting; guarded by Queue.mu
 	taken   int           // the requests in its statement; 0 until it has a connection; guarded by Queue.mu
 
-	// ready gets one value when the caller has become a sender, or has its answer. Then it may read the fields below.
+	// ready is closed when the caller has become a sender, or has its answer. Then it may read the fields below.
 	ready   chan struct{}
 	started time.Time // when it became a sender; zero if another caller has sent its request
 	answer  *A        // nil with an error
@@ -76,7 +74,7 @@ type caller[R, A any] struct {
 // whatever happens to ctx. So no request is sent after its Do has returned, and a release that follows cannot overtake
 // it here.
 func (q *Queue[R, A]) Do(ctx context.Context, request R) (none A, _ error) {
-	c := q.newCaller(ctx, request)
+	c := &caller[R, A]{ctx: ctx, request: request, ready: make(chan struct{})}
 	q.mu.Lock()
 	c.element = q.waiting.PushBack(c)
 	q.admit()
@@ -97,22 +95,10 @@ func (q *Queue[R, A]) Do(ctx context.Context, request R) (none A, _ error) {
 		}
 		q.send(c)
 	}
-	answer, err := c.answer, c.err
-	*c = caller[R, A]{ready: c.ready} // it has left all lists, and ready is empty
-	q.unused.Put(c)
-	if err != nil {
-		return none, err
+	if c.err != nil {
+		return none, c.err
 	}
-	return *answer, nil
-}
-
-func (q *Queue[R, A]) newCaller(ctx context.Context, request R) *caller[R, A] {
-	c, ok := q.unused.Get().(*caller[R, A])
-	if !ok {
-		c = &caller[R, A]{ready: make(chan struct{}, 1)}
-	}
-	c.ctx, c.request = ctx, request
-	return c
+	return *c.answer, nil
 }
 
 // leave removes a caller, and reports whether it was still waiting.
@@ -148,7 +134,7 @@ func (q *Queue[R, A]) admit() {
 		q.remove(c)
 		c.started = time.Now()
 		q.senders = append(q.senders, c)
-		c.ready <- struct{}{}
+		close(c.ready)
 	}
 	if q.timer != nil {
 		q.timer.Stop()
@@ -200,7 +186,7 @@ func (q *Queue[R, A]) send(sender *caller[R, A]) {
 			} else {
 				c.err = q.errorFor(c, sender, err)
 			}
-			c.ready <- struct{}{}
+			close(c.ready)
 		}
 	}()
 	answers, err = q.Send(sender.ctx, func() []R {

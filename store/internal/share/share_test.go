@@ -221,3 +221,15 @@ func TestSmallStatementDoesNotStartBesideALargeOne(t *testing.T) {
 		r.expect("e", "f") <- nil
 	})
 }
+
+// Users may open one store for many tests. A channel that is kept for the next caller would crash the second of them.
+func TestQueueOutlivesASynctestBubble(t *testing.T) {
+	q := share.Queue[string, string]{Slots: 1, Send: func(_ context.Context, take func() []string) ([]string, error) { return take(), nil }}
+	for range 2 {
+		synctest.Test(t, func(t *testing.T) {
+			answer, err := q.Do(t.Context(), "a")
+			require.NoError(t, err)
+			assert.Equal(t, "a", answer)
+		})
+	}
+}
