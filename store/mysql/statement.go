@@ -6,7 +6,8 @@ package mysql
 //  1. Put the claims into @claims, a JSON list. Texts are in hex, so that nothing depends on quoting or a character set.
 //     A single claim needs no list: see [forOne].
 //  2. Choose the claims that may write, and lock their rows. @chosen lists their numbers.
-//  3. Read the clock. UTC_TIMESTAMP is the start of its statement, however long that waits. So it comes after the locks.
+//  3. Read the clock. UTC_TIMESTAMP is the start of its statement, however long that waits. So it comes after the locks,
+//     except for a new row, which has nothing to lock yet.
 //  4. Write the rows of the chosen claims, and pack the rows of all claims into @rows.
 //  5. Commit, and only then answer. So a client that does not read its answer holds no lock.
 //

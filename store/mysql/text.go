@@ -36,7 +36,7 @@ func forOne(sql string) string {
 	).Replace(sql)
 	return strings.NewReplacer(
 		"{claims} STRAIGHT_JOIN ", "", "{claims}", "DUAL",
-		"GROUP_CONCAT(c.i)", "MAX(1)", "FIND_IN_SET(c.i, ", "(",
+		"GROUP_CONCAT(c.i)", "IF(COUNT(*) > 0, 1, NULL)", "FIND_IN_SET(c.i, ", "(",
 		"UNHEX(c.", "(@", "c.", "@",
 	).Replace(sql)
 }
