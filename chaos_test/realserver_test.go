@@ -45,7 +45,7 @@ func TestRealServer(t *testing.T) {
 		}
 		h, err := drive(p, seed, s)
 		judgeAll(t, t.Name(), p, []realRun{{topology: s, seed: seed, history: h, err: err}})
-		requireCrowds(t, h)
+		requireShared(t, h)
 	}
 	t.Run("faults of the server", func(t *testing.T) {
 		var names []string

@@ -52,17 +52,38 @@ func TestSQL(t *testing.T) {
 	realTime(t, onSQL, 2, 8)
 }
 
-// requireCrowds checks that the runs have made grants and releases share statements. A store sends two statements of one
-// kind at a time. So of four calls that are in it at once, two wait, and go together: the tests of each store count that.
-func requireCrowds(t *testing.T, runs ...history.History) {
+// requireShared checks that grants and releases have shared statements.
+func requireShared(t *testing.T, runs ...history.History) {
 	for _, op := range []string{history.Acquire, history.Release} {
-		most := 0
+		var crowd, timed, shared int
 		for _, h := range runs {
-			most = max(most, largestCrowd(h, op))
+			calls, readings := clockReadings(h, op)
+			crowd, timed, shared = max(crowd, largestCrowd(h, op)), timed+calls, shared+calls-readings
 		}
-		t.Logf("up to %d calls of %s were in one store at once", most, op)
-		require.GreaterOrEqual(t, most, 4)
+		t.Logf("%s: up to %d calls were in one store at once; %d of %d had the clock reading of another", op, crowd, shared, timed)
+		// A store sends two statements of one kind at a time. So of four calls, two wait and go together.
+		require.GreaterOrEqual(t, crowd, 4)
+		if op == history.Acquire || timed > 0 { // SQL Server answers a release without its row
+			require.Positive(t, shared)
+		}
 	}
+}
+
+// clockReadings counts the successful calls whose answer shows the store's clock, and the different readings of each
+// client. A statement reads the clock once for all its calls.
+func clockReadings(h history.History, op string) (calls, readings int) {
+	type reading struct {
+		client string
+		now    int64
+	}
+	seen := map[reading]bool{}
+	for _, e := range h.Events {
+		if e.Kind == history.Answered && e.Op == op && e.Class == "" && e.Row != nil && e.Row.Left > 0 {
+			seen[reading{e.Client, e.Row.Expires.Add(-e.Row.Left).UnixNano()}] = true
+			calls++
+		}
+	}
+	return calls, len(seen)
 }
 
 // largestCrowd returns the greatest number of successful calls that one client had in its store at once.
@@ -127,7 +148,7 @@ func realTime(t *testing.T, on []place, short, together int) {
 			histories = append(histories, r.history)
 		}
 	}
-	requireCrowds(t, histories...)
+	requireShared(t, histories...)
 }
 
 func judgeAll(t *testing.T, test string, p profile, runs []realRun) {
