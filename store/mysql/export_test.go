@@ -20,7 +20,8 @@ func (s *Store) UseLists() {
 	}
 	for _, t := range texts {
 		t.one = `@claims = NULL;
-		SET @claims = JSON_ARRAY(JSON_ARRAY(HEX(@name), HEX(@place), HEX(@owner), HEX(@other), HEX(@note), @ttl, @waited)), ` + t.many
+		SET @claims = JSON_ARRAY(JSON_ARRAY(HEX(@name), IF(@place = CONCAT('leasehold/next/', @name), '', HEX(@place)),
+			 HEX(@owner), HEX(@other), HEX(@note), @ttl, @waited)), ` + t.many
 	}
 }
 

@@ -55,9 +55,12 @@ SET NAMES utf8mb4, autocommit = 1, completion_type = 'NO_CHAIN', sql_mode = 'STR
 	andLock     = `)` + forUpdate + `{skip locked};`
 	forUpdate   = ` FOR UPDATE /*!80000 OF l */ ` // MySQL cannot lock the claims, and MariaDB has no OF
 
+	// The list leaves out the usual name of a place, because each statement reads through all of the list.
+	placeKey = `IF(c.place = '', CONCAT({places}, UNHEX(c.name)), UNHEX(c.place))`
+
 	// withPlaces reads the rows of the claims and of their places without locks, so it never waits.
 	withPlaces = `{claims} LEFT JOIN {table} AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
-	LEFT JOIN {table} AS p FORCE INDEX (PRIMARY) ON p.name = UNHEX(c.place)`
+	LEFT JOIN {table} AS p FORCE INDEX (PRIMARY) ON p.name = ` + placeKey
 
 	// packed is what [request.unpack] reads. For GROUP_CONCAT of such long texts, MariaDB would create a file each time.
 	packed = `JSON_OBJECTAGG(c.i, CONCAT(` + packedRow + `, '|', CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires)))`
@@ -96,8 +99,8 @@ DELETE FROM {tokens} WHERE token = LAST_INSERT_ID() AND slot = CONNECTION_ID();`
 	// turnSQL is insertSQL for claims that have waited. It deletes their own places, unless those are locked (rule S15).
 	turnSQL = begin + insertRows + drawToken + `
 SELECT GROUP_CONCAT(c.i) INTO @placed FROM ` + claimedRows + `
-	WHERE l.name = IF(` + isChosen + `, UNHEX(c.place), NULL) AND ` + isOwn + forUpdate + `SKIP LOCKED;
-DELETE l FROM ` + claimedRows + ` WHERE l.name = IF(FIND_IN_SET(c.i, @placed), UNHEX(c.place), NULL);` +
+	WHERE l.name = IF(` + isChosen + `, ` + placeKey + `, NULL) AND ` + isOwn + forUpdate + `SKIP LOCKED;
+DELETE l FROM ` + claimedRows + ` WHERE l.name = IF(FIND_IN_SET(c.i, @placed), ` + placeKey + `, NULL);` +
 		readRows + commit + answer
 
 	// extended is the new expiry of a row (rule S3).
@@ -113,7 +116,7 @@ DELETE l FROM ` + claimedRows + ` WHERE l.name = IF(FIND_IN_SET(c.i, @placed), U
 
 	// passSQL grants names whose live row belongs to the other owner (rule S21). The subquery locks nothing.
 	passSQL = begin + chooseWhere + `l.owner = UNHEX(c.other) AND l.expires > UTC_TIMESTAMP(6)
-	AND (SELECT ` + reserved + ` OR {live place} AND p.owner = UNHEX(c.other) FROM {table} AS p FORCE INDEX (PRIMARY) WHERE p.name = UNHEX(c.place)) IS NOT TRUE` +
+	AND (SELECT ` + reserved + ` OR {live place} AND p.owner = UNHEX(c.other) FROM {table} AS p FORCE INDEX (PRIMARY) WHERE p.name = ` + placeKey + `) IS NOT TRUE` +
 		andLock + readClock + replaceRows + drawToken + readRows + commit + answer
 
 	// nextSQL gives places to claims that are next, if each is still missing or has the other owner (rule S15). c.name is the

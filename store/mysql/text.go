@@ -37,7 +37,7 @@ func forOne(sql string) string {
 	return strings.NewReplacer(
 		"{claims} STRAIGHT_JOIN ", "", "{claims}", "DUAL",
 		"GROUP_CONCAT(c.i)", "IF(COUNT(*) > 0, 1, NULL)", "FIND_IN_SET(c.i, ", "(",
-		"UNHEX(c.", "(@", "c.", "@",
+		placeKey, "@place", "UNHEX(c.", "(@", "c.", "@",
 	).Replace(sql)
 }
 
@@ -67,7 +67,7 @@ func (t table) fill(sql string) string {
 		statements[i] = strings.ReplaceAll(s, "{claims}", claimsFor(s))
 	}
 	return strings.NewReplacer("{table}", t.String(), "{tokens}", t.tokens().String(),
-		"{now}", "CAST(@now AS DATETIME(6))", "{batch}", fmt.Sprint(store.MaxBatch),
+		"{now}", "CAST(@now AS DATETIME(6))", "{places}", literal(store.Place("")), "{batch}", fmt.Sprint(store.MaxBatch),
 		"{live place}", fmt.Sprint("TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), p.expires) BETWEEN 1 AND ", store.PlaceTTL.Microseconds()),
 	).Replace(strings.Join(statements, ""))
 }

@@ -34,20 +34,25 @@ func newRequest(claims []store.Claim) request {
 func (q request) with(t text) string {
 	if len(q.claims) == 1 {
 		const variables = "SET @name = X'%x', @place = X'%x', @owner = X'%x', @other = X'%x', @note = X'%x', @ttl = %d, @waited = %d, "
-		return string(appendClaim(nil, variables, &q.claims[0])) + t.one
+		return string(appendClaim(nil, variables, &q.claims[0], q.claims[0].Place())) + t.one
 	}
 	b := append(make([]byte, 0, len(t.many)+256*len(q.claims)), "SET @claims = '["...)
 	for n, i := range q.order {
 		if n > 0 {
 			b = append(b, ',')
 		}
-		b = appendClaim(b, `["%x","%x","%x","%x","%x",%d,%d]`, &q.claims[i])
+		c := &q.claims[i]
+		place := c.Place()
+		if place == store.Place("")+c.Name { // see placeKey
+			place = ""
+		}
+		b = appendClaim(b, `["%x","%x","%x","%x","%x",%d,%d]`, c, place)
 	}
 	return string(append(append(b, "]', "...), t.many...))
 }
 
-func appendClaim(b []byte, format string, c *store.Claim) []byte {
-	return fmt.Appendf(b, format, c.Name, c.Place(), c.Owner, c.Predecessor, c.Metadata, c.TTL.Microseconds(), max(0, c.Waited.Microseconds()))
+func appendClaim(b []byte, format string, c *store.Claim, place string) []byte {
+	return fmt.Appendf(b, format, c.Name, place, c.Owner, c.Predecessor, c.Metadata, c.TTL.Microseconds(), max(0, c.Waited.Microseconds()))
 }
 
 // reply is what a text says about one claim.
