@@ -55,6 +55,8 @@ func lockError(name string, err error) error {
 	switch held, refused := errors.AsType[*HeldError](err); {
 	case err == nil:
 		return nil
+	case err == errOverloaded: //nolint:errorlint // only the bare error has a fixed text
+		return &turnedAwayError{strings.Clone(name)}
 	case store.ValidateName(name) != nil: // err already quotes the name, shortened
 		return fmt.Errorf("mutex: lock: %w", err)
 	case refused && held.Done() && !held.Paused(): // the row does not show the outcome

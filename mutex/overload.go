@@ -3,6 +3,7 @@ package mutex
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -153,6 +154,14 @@ func (c *Client) followGate() {
 }
 
 var errOverloaded = &store.UnavailableError{Op: "acquire", Err: store.ErrOverloaded}
+
+// turnedAwayError is errOverloaded for a name. Its text is made on demand: under overload the processor is scarce.
+type turnedAwayError struct{ name string }
+
+func (e *turnedAwayError) Error() string {
+	return fmt.Sprintf("mutex: lock %q: %v", e.name, errOverloaded)
+}
+func (e *turnedAwayError) Unwrap() error { return errOverloaded }
 
 // keptBack returns an error if the gate is the reason why the callers have no lock. An answer of the store says more, unless
 // the gate has kept the next request back for long.

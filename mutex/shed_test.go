@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -23,6 +24,8 @@ const (
 	capacity = 100                        // locks a second
 	callCost = time.Second / capacity / 2 // a lock needs two calls
 )
+
+var shedText = regexp.MustCompile(`^mutex: lock .*(order|tenant)/\d+.*: overloaded: `)
 
 // request is a way to ask for a lock. n is different for each call.
 type request func(c *Client, n int) (*Guard, context.CancelFunc, error)
@@ -98,6 +101,7 @@ func (tr *traffic) send() {
 			if errors.Is(err, ErrOverloaded) {
 				tr.shed.Add(1)
 				assert.ErrorIs(tr.t, err, ErrUnavailable)
+				assert.Regexp(tr.t, shedText, err.Error())
 			}
 			return
 		}
