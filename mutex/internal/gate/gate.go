@@ -146,7 +146,9 @@ func (g *Gate) first(now time.Time, lane int) *Ticket {
 			return t
 		}
 		l.Remove(t.element)
-		t.element, l.overloaded, l.time = nil, now, t.time
+		if t.element = nil; laneFor(t.time) == lane { // or a hasty caller has joined it, who says nothing about this lane
+			l.overloaded, l.time = now, t.time
+		}
 		heap.Push(&g.late, t)
 	}
 	return nil

@@ -100,6 +100,17 @@ func TestOnlyAnOverloadFillsALane(t *testing.T) {
 	require.Zero(t, r.Full(at(2200)), "a second without a full one does")
 }
 
+func TestHastyCallerDoesNotFillTheLaneOfABatch(t *testing.T) {
+	r := full(t)
+	batch := Need{GivesUp: at(60_000), Deadline: at(60_000)}
+	r.wait(0, "first", batch)
+	r.wait(0, "second", batch)
+	r.wait(0, "first", limited(0))
+	r.moved = at(300)
+	require.Nil(t, r.Next(at(300)))
+	require.Zero(t, r.Full(at(300)))
+}
+
 func TestHopelessCallerDelaysNobody(t *testing.T) {
 	r := &rig{t: t, tickets: map[string]*Ticket{}}
 	r.window.base[Granted], r.requests = 300*time.Millisecond, 10

@@ -127,8 +127,8 @@ func (w *window) resize(k Kind, round sample) {
 	switch {
 	case round.took <= target:
 		// The store could do more than it has shown. But one lucky round proves little, and releases that pile up prove
-		// nothing: each request makes room for one.
-		size := fit(round.requests, max(round.took, before.took)) + int(round.requests)
+		// nothing: only one counts for each request.
+		size := fit(round.requests, max(round.took, before.took)) + int(min(round.load-round.requests, round.requests))
 		if w.slowSize == 0 { // no round was slow yet. Each step takes a round trip, so a distant server needs large ones
 			size = max(size, 4*min(int(round.requests), firstSize))
 		}
