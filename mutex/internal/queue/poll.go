@@ -26,8 +26,8 @@ const (
 	minNext = 20 * time.Millisecond
 	maxNext = again.LongestNext
 
-	// notifiedNext is used instead if the store reports releases: often enough to keep the place in line, even if one request fails.
-	notifiedNext = store.PlaceTTL * 2 / 5
+	// notifiedNext is used instead if the store reports releases: often enough to keep the place in line.
+	notifiedNext = store.PlaceTTL / 2
 )
 
 func (p *poll) refused(now, sent time.Time, why *store.HeldError, notified bool) {
