@@ -163,21 +163,26 @@ func (r *run) work(ctx context.Context, i int, c *history.Client, rng *rand.Rand
 // bursts asks for many names at once, and unlocks them at once, until the run is over. So calls share statements.
 func (r *run) bursts(ctx context.Context, c *history.Client, rng *rand.Rand) {
 	for ttl := slices.Max(r.ttls); r.burst > 0 && ctx.Err() == nil; pause(ctx, time.Duration(rng.Int64N(int64(ttl)))) {
-		var asked, all sync.WaitGroup
-		asked.Add(r.burst)
-		for n := range r.burst {
-			all.Go(func() {
-				g, err := c.Lock(ctx, fmt.Sprintf("lock-%d", r.names+n), ttl, 0)
-				asked.Done()
-				if err == nil {
-					r.resource.write(g)
-					asked.Wait()
-					_ = g.Unlock()
-				}
-			})
-		}
-		all.Wait()
+		r.lockTogether(ctx, c, ttl, 0, r.resource.write)
 	}
+}
+
+// lockTogether is one burst.
+func (r *run) lockTogether(ctx context.Context, c *history.Client, ttl, wait time.Duration, work func(*history.Guard)) {
+	var asked, all sync.WaitGroup
+	asked.Add(r.burst)
+	for n := range r.burst {
+		all.Go(func() {
+			g, err := c.Lock(ctx, fmt.Sprintf("lock-%d", r.names+n), ttl, wait)
+			asked.Done()
+			if err == nil {
+				work(g)
+				asked.Wait()
+				_ = g.Unlock()
+			}
+		})
+	}
+	all.Wait()
 }
 
 // lock uses a lock once. Sometimes the caller's context ends during the wait or the work.
@@ -267,13 +272,15 @@ func (r *run) probe(ctx context.Context, st store.Store) error {
 	// All remaining rows expire within one TTL, and each lock must be free shortly after that. In real time the delay
 	// is longer, because the machine may be busy.
 	ttl := slices.Max(r.ttls)
-	patience := ttl + time.Second + r.moment
+	within := ttl + time.Second + r.moment
 	for i := range r.names + r.burst + r.crowdNames() {
-		g, err := end.Lock(ctx, fmt.Sprintf("lock-%d", i), ttl, patience)
+		g, err := end.Lock(ctx, fmt.Sprintf("lock-%d", i), ttl, within)
 		if err == nil {
 			g.Unlock()
 		}
 	}
+	// On a busy machine the faults of a short run may spoil all its bursts. So one follows without faults.
+	r.lockTogether(ctx, end, 10*ttl, within, func(*history.Guard) {})
 	return end.Close(ctx)
 }
 
