@@ -337,7 +337,8 @@ func TestOverloadStarvesNobody(t *testing.T) {
 		}
 		tr.offer(capacity/4, 7)
 		tr.end()
-		require.GreaterOrEqual(t, tr.rate(3, 7), capacity/4)
+		// The batch takes four seconds. In the first one, those that were sent at once are still in front.
+		require.GreaterOrEqual(t, tr.rate(4, 7), capacity/4)
 	})
 	bubble(t, "hooks hear of each caller that is shed, and the log once", func(t *testing.T) {
 		var refused atomic.Int64
