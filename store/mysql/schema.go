@@ -119,7 +119,7 @@ func (s *Store) examine(ctx context.Context) (exists bool, wrong []string, _ err
 		if err != nil {
 			return false, nil, err
 		}
-		if len(features) == 0 {
+		if !isWhole(features) {
 			exists = false
 			continue
 		}
@@ -136,6 +136,16 @@ func (s *Store) examine(ctx context.Context) (exists bool, wrong []string, _ err
 	}
 	slices.Sort(wrong)
 	return exists, wrong, nil
+}
+
+// isWhole reports whether the catalog shows a table's engine and columns. It is not read at one moment, so it may show
+// only a part of a table that another process is creating.
+func isWhole(features map[string]string) bool {
+	var engine, columns bool
+	for f := range features {
+		engine, columns = engine || strings.HasPrefix(f, "the engine "), columns || strings.HasPrefix(f, "the column ")
+	}
+	return engine && columns
 }
 
 // create waits longer for locks than the other calls, because many processes may create the tables at once.
