@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -81,6 +82,7 @@ func TestReactionToEachErrorClass(t *testing.T) {
 				err = g.Unlock()
 			}
 			calls, took := r.faults.Calls(op), r.at()-began
+			synctest.Wait() // a caller gets its error just before the clean-up starts
 			require.NoError(t, c.tasks.wait(t.Context()))
 			failures = max(failures, c.breaker.State().Failures)
 			require.ErrorIs(t, err, p.is)
