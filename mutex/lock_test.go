@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -194,6 +195,7 @@ func TestLock(t *testing.T) {
 			cancel()
 		}
 		r.faults.Clear()
+		synctest.Wait() // for the start of the clean-up
 		require.NoError(t, c.tasks.wait(t.Context()))
 		_, found := r.row("job")
 		require.False(t, found)
