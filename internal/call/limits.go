@@ -9,7 +9,7 @@ const MaxLimit = 10 * time.Second
 // the 10 s for which a primary waits for a synchronous replica by default. A driver would wait for ever.
 const Silence = 15 * time.Second
 
-// ReadLimit is the time limit of a read for somebody who only watches locks.
+// ReadLimit is the time limit of a read by the dashboard or by an observer of a leader.
 const ReadLimit = 5 * time.Second
 
 // MinLimit is the shortest limit that is worth a call.

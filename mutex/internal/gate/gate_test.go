@@ -86,7 +86,7 @@ func TestOnlyAnOverloadFillsALane(t *testing.T) {
 	r := full(t)
 	r.wait(0, "first", limited(0))
 	r.wait(200, "second", limited(200))
-	require.Zero(t, r.Full(at(200)), "nobody is late, and the estimate may be wrong")
+	require.Zero(t, r.Full(at(200)), "a lane is not full until a ticket is late")
 
 	r.moved = at(300)
 	require.Nil(t, r.Next(at(300)))
