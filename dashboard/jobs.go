@@ -46,9 +46,7 @@ func (p *page) addJob(h jobs.History) {
 	case jobs.Succeeded:
 	case jobs.Paused:
 		row.Now.Took = "until " + stamp(now.Began.Add(now.Took))
-		if h.Paused() {
-			p.Paused++
-		}
+		p.Paused++
 	default:
 		p.Failing++
 	}

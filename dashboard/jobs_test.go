@@ -59,6 +59,18 @@ func TestPageFollowsTheLifeOfAJob(t *testing.T) {
 	})
 }
 
+func TestNameThatNeverRanIsAJobOnlyWhilePaused(t *testing.T) {
+	withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
+		h := dashboard.Handler(st, dashboard.Config{})
+		require.NoError(t, locks.Pause(t.Context(), "report", time.Hour, ""))
+		time.Sleep(2 * time.Second)
+		assert.Regexp(t, `1 paused .* report paused`, words(get(h, "/")))
+		require.NoError(t, locks.Resume(t.Context(), "report"))
+		time.Sleep(2 * time.Second)
+		assert.NotContains(t, words(get(h, "/")), "report")
+	})
+}
+
 func TestFailureBeyondTheShownJobsIsNotDone(t *testing.T) {
 	withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
 		for i := range 201 {

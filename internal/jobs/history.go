@@ -24,13 +24,13 @@ func (h History) Last() (Run, bool) { return h.find(func(r Run) bool { return r.
 // Paused reports whether a pause is in force.
 func (h History) Paused() bool { return len(h) > 0 && h[0].Outcome == Paused && h[0].Took > h[0].Age }
 
-// Current returns the pause that is in force, or else the last run. If there is neither, it is the last pause. h must
-// not be empty.
+// Current returns the pause that is in force, or else the last run. Each history of [ReadAll] has one of them.
 func (h History) Current() Run {
-	if last, ran := h.Last(); ran && !h.Paused() {
-		return last
+	if h.Paused() {
+		return h[0]
 	}
-	return h[0]
+	last, _ := h.Last()
+	return last
 }
 
 // Success returns the newest run that has succeeded.
@@ -102,7 +102,7 @@ func Read(ctx context.Context, st store.Inspector, name string, unwritten ...Run
 }
 
 // ReadAll returns the histories of the first jobs whose names start with prefix, in the order of their names. more says
-// that there are more than most.
+// that there are more than most. A name that has never run counts as a job only while it is paused.
 func ReadAll(ctx context.Context, st store.Inspector, prefix string, most int) (all []History, more bool, _ error) {
 	byName := map[string][]Run{}
 	for row, err := range st.List(ctx, rowsFrom(prefix)) {
@@ -124,7 +124,9 @@ func ReadAll(ctx context.Context, st store.Inspector, prefix string, most int) (
 		if err != nil {
 			return nil, false, err
 		}
-		all = append(all, h)
+		if _, ran := h.Last(); ran || h.Paused() {
+			all = append(all, h)
+		}
 	}
 	return all, more, nil
 }
