@@ -116,6 +116,6 @@ func (s *Store) leavePlace(ctx context.Context, c store.Claim, r reply) {
 
 // sweep deletes some expired rows. Errors do not matter, because there will be another sweep.
 func (s *Store) sweep(ctx context.Context) (more bool) {
-	err := s.pool.Query(ctx, sqlpool.Call{Op: "sweep", SQL: s.table.fill(sweepSQL)}, func() {}, func(rows *sql.Rows) error { return rows.Scan(&more) })
+	err := s.pool.Query(ctx, sqlpool.Call{Op: "sweep", SQL: s.table.fill(sweepSQL())}, func() {}, func(rows *sql.Rows) error { return rows.Scan(&more) })
 	return more && err == nil
 }

@@ -33,11 +33,11 @@ func (s *Store) NextInLine(ctx context.Context, names []string) (map[string]stor
 // Break implements [store.Inspector].
 func (s *Store) Break(ctx context.Context, name, owner string) (store.Lease, error) {
 	return inspect.Break(ctx, name, owner, func(ctx context.Context, c store.Claim) (store.Lease, error) {
-		text := breakSQL
+		build := breakSQL
 		if c.Predecessor = store.BrokenOwner(owner); store.IsFinished(owner) {
-			text = releaseSQL
+			build = releaseSQL
 		}
-		replies, err := s.send(ctx, sqlpool.Call{Op: "break", Cancel: true}, s.table.waiting(text), c)
+		replies, err := s.send(ctx, sqlpool.Call{Op: "break", Cancel: true}, s.table.text(build), c)
 		if err != nil || !replies[0].chosen || replies[0].row.Left == 0 {
 			return store.Lease{}, err
 		}

@@ -106,8 +106,9 @@ func newStore(pool *sqlpool.Pool, t table, allowReplica bool) *Store {
 	if allowReplica {
 		check = anyNode
 	}
-	s := &Store{pool: pool, table: t, renewals: t.skipping(renewSQL), lockedRenewal: t.waiting(renewSQL)}
-	s.get, s.pages = t.text(check+getSQL), t.fill(check+pageSQL)
+	s := &Store{pool: pool, table: t, renewals: t.skipping(renewSQL), lockedRenewal: t.text(renewSQL)}
+	s.get = t.text(func(f form) string { return check + getSQL(f) })
+	s.pages = t.fill(check + pageSQL)
 	s.inserts = s.newWrite("acquire", sqlpool.Ordinary, insertSQL, nil)
 	s.turns = s.newWrite("acquire", sqlpool.Ordinary, turnSQL, nil)
 	s.takeovers = s.newWrite("acquire", sqlpool.Ordinary, takeSQL, mayTake)

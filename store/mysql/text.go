@@ -10,35 +10,56 @@ import (
 // text is a text for one table in two forms, which do the same.
 type text struct{ one, many string }
 
-// skipping returns a text that skips the rows which another session has locked.
-func (t table) skipping(sql string) text {
-	return t.text(strings.ReplaceAll(sql, "{skip locked}", "SKIP LOCKED"))
+// text builds both forms of a text. If another session has locked a row that it needs to lock, it waits for a second.
+func (t table) text(build func(form) string) text {
+	return text{one: t.fill(build(oneClaim)), many: t.fill(build(manyClaims))}
 }
 
-// waiting returns a text that waits for such rows, for a second.
-func (t table) waiting(sql string) text { return t.text(strings.ReplaceAll(sql, "{skip locked}", "")) }
+// skipping is like [table.text], but the text skips such rows.
+func (t table) skipping(build func(form) string) text {
+	return text{one: t.fill(build(oneClaim.skipping())), many: t.fill(build(manyClaims.skipping()))}
+}
 
-func (t table) text(sql string) text { return text{one: t.fill(forOne(sql)), many: t.fill(sql)} }
+// form has the SQL with which a text refers to its claims: to a single one, or to a list.
+type form struct {
+	single bool
 
-// forOne rewrites a text for a single claim, whose elements are in variables with the names of [columns]. Without the
-// list and its joins, a statement takes the server about half the time. @chosen is 1 or NULL.
-func forOne(sql string) string {
-	const (
-		both  = ` FORCE INDEX (PRIMARY) WHERE name IN (@name, @place)`
-		row   = `IFNULL(MAX(IF(name = @name, ` + packedRow + `, NULL)), '')`
-		place = `IFNULL(MAX(IF(name = @place, ` + packedRow + `, NULL)), '')`
-	)
-	sql = strings.NewReplacer( // an outer join would need a table, so one statement reads both rows and aggregates them
-		chooseFree, `SELECT UTC_TIMESTAMP(6), IF(COUNT(*) = 0, 1, NULL) INTO @now, @chosen FROM {table} AS p`+both+`
-	AND (name = @name OR `+reserved+`);`,
-		packed, `JSON_OBJECT('1', CONCAT(`+row+`, '|', `+place+`))`,
-		withPlaces, `{table} AS l`+both,
-	).Replace(sql)
-	return strings.NewReplacer(
-		"{claims} STRAIGHT_JOIN ", "", "{claims}", "DUAL",
-		"GROUP_CONCAT(c.i)", "IF(COUNT(*) > 0, 1, NULL)", "FIND_IN_SET(c.i, ", "(",
-		placeKey, "@place", "UNHEX(c.", "(@", "c.", "@",
-	).Replace(sql)
+	name, place, owner, other, note, ttl, waited string // the elements of a claim, decoded: see [columns]
+
+	claims string // a table with a row for each claim
+	join   string // joins the claims to the table that follows
+
+	numbers            string // an aggregate: the numbers of the claims that a statement has found, or NULL
+	isChosen, isPlaced string // the claim's number is in @chosen, or in @placed
+
+	noOther, otherDiffers string // the other owner is empty, or is not the owner
+
+	skipLocked string // follows FOR UPDATE
+}
+
+// oneClaim finds the elements of a claim in variables. Without the list and its joins, a statement takes the server about
+// half the time.
+var oneClaim = form{
+	single: true,
+	name:   `(@name)`, place: `@place`, owner: `(@owner)`, other: `(@other)`, note: `(@note)`, ttl: `@ttl`, waited: `@waited`,
+	claims:  `DUAL`,
+	numbers: `IF(COUNT(*) > 0, 1, NULL)`, isChosen: `(@chosen)`, isPlaced: `(@placed)`,
+	noOther: `@other = ''`, otherDiffers: `@other <> @owner`,
+}
+
+// manyClaims finds the claims in the list @claims. The list leaves out the usual name of a place, because each statement
+// reads through all of the list.
+var manyClaims = form{
+	name: `UNHEX(c.name)`, owner: `UNHEX(c.owner)`, other: `UNHEX(c.other)`, note: `UNHEX(c.note)`, ttl: `c.ttl`, waited: `c.waited`,
+	place:  `IF(c.place = '', CONCAT({places}, UNHEX(c.name)), UNHEX(c.place))`,
+	claims: `{claims}`, join: `{claims} STRAIGHT_JOIN `,
+	numbers: `GROUP_CONCAT(c.i)`, isChosen: `FIND_IN_SET(c.i, @chosen)`, isPlaced: `FIND_IN_SET(c.i, @placed)`,
+	noOther: `c.other = ''`, otherDiffers: `c.other <> c.owner`,
+}
+
+func (f form) skipping() form {
+	f.skipLocked = `SKIP LOCKED`
+	return f
 }
 
 // columns are the elements of a claim in @claims. other is its Predecessor, or the owner that it leaves behind. The

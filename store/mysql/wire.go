@@ -43,7 +43,7 @@ func (q request) with(t text) string {
 		}
 		c := &q.claims[i]
 		place := c.Place()
-		if place == store.Place("")+c.Name { // see placeKey
+		if place == store.Place("")+c.Name { // see [manyClaims]
 			place = ""
 		}
 		b = appendClaim(b, `["%x","%x","%x","%x","%x",%d,%d]`, c, place)

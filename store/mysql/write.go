@@ -19,8 +19,8 @@ type write struct {
 	due func(store.Claim, reply) bool
 }
 
-func (s *Store) newWrite(op string, priority sqlpool.Priority, sql string, due func(store.Claim, reply) bool) *write {
-	w := &write{skipping: s.table.skipping(sql), waiting: s.table.waiting(sql), due: due}
+func (s *Store) newWrite(op string, priority sqlpool.Priority, build func(form) string, due func(store.Claim, reply) bool) *write {
+	w := &write{skipping: s.table.skipping(build), waiting: s.table.text(build), due: due}
 	w.operation = sqlpool.NewOperation(s.pool, sqlpool.Statements[store.Claim, reply]{
 		Op: op, Priority: priority, Name: sqlpool.NameOfClaim,
 		One:  func(c store.Claim) sqlpool.Exchange[reply] { return exchange(w.skipping, c) },
