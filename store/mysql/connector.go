@@ -100,6 +100,18 @@ func (c *connection) setUp(ctx context.Context) error {
 	return err
 }
 
+// Ping implements [driver.Pinger]. The pool pings each new connection without a time limit, and the driver would wait for
+// ever.
+func (c *connection) Ping(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, call.Silence)
+	defer cancel()
+	err := c.driverConn.Ping(ctx)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("no answer within %v after the login", call.Silence)
+	}
+	return err
+}
+
 // deadlockRepeats is how often a text is repeated after a deadlock. Under contention, three texts in a thousand meet one.
 const deadlockRepeats = 3
 
