@@ -59,8 +59,8 @@ func (s *Store) acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 	}
 }
 
-// take sends takeSQL. A fence may keep an expired row locked for long. So a claim first waits only briefly, and few wait
-// longer at a time. That leaves sessions for free names, and for the takeover of other rows.
+// take sends takeSQL. A fence may keep an expired row locked for long. So a claim first waits only briefly, and only a
+// few claims at a time may then wait longer. That leaves sessions for free names, and for the takeover of other rows.
 func (s *Store) take(ctx context.Context, c store.Claim) (attempt, error) {
 	long := acquireBy(&s.sql.take, c)
 	brief := long

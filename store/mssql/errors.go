@@ -111,7 +111,7 @@ func mayBeOneClaim(err error) bool {
 }
 
 // lostRace reports whether another session has inserted the row first. XACT_ABORT has then rolled the batch back. That is
-// common for a contended name, so the session is not reset: it would forget its prepared batches.
+// common for a contended name. The session is not reset then, because a reset would drop its prepared batches.
 func lostRace(err error) bool { return all(err).has(duplicates) }
 
 // spoilt reports whether the connection must not be used again. Connections of the same age are then suspect too.

@@ -49,7 +49,7 @@ IF @done < @p3 SET @p1 = @p2;
 SELECT @done, @now, {columns}, [RowVersion], c.i FROM ` + claimsToRead + dirtyRows + ` {one plan};`
 
 // releaseManySQL deletes live rows, and returns their names. So it only takes those that are spelled like their claim.
-// It also leaves out owners who still have a place in line. OUTPUT without BIGINTO would fail on a table with a trigger.
+// It also leaves out owners who still have a place in line. OUTPUT without INTO would fail on a table with a trigger.
 const releaseManySQL = head + declare + `;
 DECLARE @gone TABLE (Name NVARCHAR(200));
 DELETE l OUTPUT deleted.LeaseName INTO @gone (Name) FROM ` + claimsToRelease + unlockedRows + `

@@ -76,7 +76,7 @@ func (s *Store) granted(c store.Claim, r reply) store.Lease {
 	return r.row
 }
 
-// mayTake is the due of takeSQL.
+// mayTake is [write.due] for takeSQL.
 func mayTake(c store.Claim, r reply) bool {
 	return r.row.Owner == c.Owner || r.row.Owner != "" && r.row.Left == 0
 }
@@ -104,7 +104,7 @@ func (s *Store) stand(ctx context.Context, c store.Claim, refusal *store.HeldErr
 	return err != nil || r.row.Owner == c.Owner
 }
 
-// isUnchanged is the due of nextSQL.
+// isUnchanged is [write.due] for nextSQL.
 func isUnchanged(c store.Claim, r reply) bool { return r.row.Owner == c.Predecessor }
 
 // leavePlace deletes the claim's own place, if a reply still shows it. If that fails, the place expires soon.

@@ -11,8 +11,8 @@ import (
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 
-// ampleTTL is the shortest TTL whose renewal may be answered a second late, the server's shortest lock timeout. That is
-// a twentieth, as in the other stores.
+// ampleTTL is the shortest TTL whose renewal may wait for the row of another lease. As in the other stores, a wait may
+// take a twentieth of the TTL, and the server's shortest lock timeout is a second.
 const ampleTTL = 20 * time.Second
 
 // Renew implements [store.Store]. It takes one round trip, and more if another session has locked a row.
@@ -99,7 +99,7 @@ func (s *Store) Finish(ctx context.Context, c store.Claim, hold time.Duration) (
 // isFinished reports whether this Finish, or an earlier one, has left the row.
 func isFinished(c store.Claim, r reply) bool { return r.row.Owner == c.Predecessor && r.row.Left > 0 }
 
-// isUnfinished is the due of finishSQL.
+// isUnfinished is [write.due] for finishSQL.
 func isUnfinished(c store.Claim, r reply) bool { return isOwner(c, r) && !isFinished(c, r) }
 
 // end sends a release or a finish.

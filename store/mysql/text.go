@@ -10,7 +10,7 @@ import (
 // text is a text for one table in two forms, which do the same.
 type text struct{ one, many string }
 
-// text builds both forms of a text. If another session has locked a row that it needs to lock, it waits for a second.
+// text builds both forms of a text. Its FOR UPDATE waits up to a second for a row that another session has locked.
 func (t table) text(build func(form) string) text {
 	return text{one: t.fill(build(oneClaim)), many: t.fill(build(manyClaims))}
 }

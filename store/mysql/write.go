@@ -63,10 +63,10 @@ func (s *Store) send(ctx context.Context, call sqlpool.Call, t text, claims ...s
 	return replies, err
 }
 
-// isOwner is the due of texts that change the claim's own row.
+// isOwner is [write.due] for texts that change the claim's own row.
 func isOwner(c store.Claim, r reply) bool { return r.row.Owner == c.Owner }
 
-// locked is the error of a claim that has not got to its row. The next call will decide.
+// locked is the error of a claim that could not lock its row. The next call will decide.
 func locked(op string) error {
 	return &store.UnavailableError{Op: op, Busy: true, Err: sqlpool.ErrLocked}
 }

@@ -8,7 +8,7 @@ const (
 	// network.
 	Slots = 2
 
-	// Briefly is how long a shared statement may keep other calls waiting: for another session's commit, or for its own
-	// answer on a fast server.
+	// Briefly is how long a shared statement may keep other calls waiting. That is enough for another session to commit,
+	// and for a fast server to answer.
 	Briefly = 50 * time.Millisecond
 )

@@ -16,7 +16,7 @@ const (
 	// Every is the least time from one sweep to the next.
 	Every = 30 * time.Second
 
-	// Rows is how many rows one step deletes: more than one statement can grant.
+	// Rows is the most that one step deletes. It is more than the rows that one statement can grant.
 	Rows = 2 * store.MaxBatch
 )
 
