@@ -1,6 +1,7 @@
 package tenure
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,12 +29,12 @@ type Cleaner struct {
 
 type orphan struct {
 	tenure  *Tenure
-	why     error     // why its last Release has failed
+	why     error     // why its last Release has failed, if it has
 	expires time.Time // its row, unless a late request writes it
 }
 
 // NewCleaner returns the cleaner of a client. start runs a task on a goroutine of that client. When open ends, the
-// cleaner makes one last attempt for each row.
+// cleaner makes a last round at once. Like any round, that stops when the store fails.
 func NewCleaner(open context.Context, start func(task func())) *Cleaner {
 	return &Cleaner{open: open, start: start, orphans: map[string]*orphan{}}
 }
@@ -49,7 +50,8 @@ func (c *Cleaner) GiveUp(t *Tenure, within time.Duration) {
 }
 
 // Adopt takes over an id that has ended, if it may have left a row. why is the error of its last release. If that has
-// failed, the cleaner repeats it. It remembers the orphan for two TTLs: its row exists for one, and may be written late.
+// failed, the cleaner repeats it for one TTL of the claim, which is at least its minimum hold. It remembers the orphan for
+// another TTL, because a late request may write the row.
 func (c *Cleaner) Adopt(t *Tenure, why error) {
 	if !t.Doubtful() {
 		return
@@ -90,12 +92,14 @@ func (c *Cleaner) Clear(ctx context.Context, owner string, within time.Duration)
 	return err == nil
 }
 
+var errNoAnswer = errors.New("no answer yet")
+
 // Errors returns an error for each row whose release is not confirmed, in random order.
 func (c *Cleaner) Errors() (errs []error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, o := range c.unreleased() {
-		errs = append(errs, fmt.Errorf("%q: the release is not confirmed: %w", o.tenure.claim.Name, o.why))
+		errs = append(errs, fmt.Errorf("%q: the release is not confirmed: %w", o.tenure.claim.Name, cmp.Or(o.why, errNoAnswer)))
 	}
 	return errs
 }

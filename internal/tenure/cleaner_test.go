@@ -42,3 +42,24 @@ func TestThousandsOfOrphansAreGoneSoonAfterAnOutage(t *testing.T) {
 		repair.Wait()
 	})
 }
+
+func TestUnansweredCleanUpOfALateGrantHasACause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := faultstore.Wrap(memory.New())
+		var tasks sync.WaitGroup
+		cleaner := tenure.NewCleaner(t.Context(), tasks.Go)
+		id := tenure.New(call.New(faults), clock.System(), store.Claim{Name: "job", Owner: store.NewOwner("me"), TTL: time.Hour}, limit)
+		id.Late = func() { tasks.Go(func() { cleaner.GiveUp(id, limit) }) }
+		faults.Add(faultstore.Fault{Ops: faultstore.Acquire, HangBefore: true})
+		require.Error(t, id.Acquire(t.Context(), false, 0).Err)
+		cleaner.GiveUp(id, limit)
+		require.Empty(t, cleaner.Errors())
+
+		faults.Add(faultstore.Fault{Ops: faultstore.Release, Delay: limit / 10})
+		faults.Free()
+		synctest.Wait()
+		require.EqualError(t, errors.Join(cleaner.Errors()...), `"job": the release is not confirmed: no answer yet`)
+		tasks.Wait()
+		require.Empty(t, cleaner.Errors())
+	})
+}

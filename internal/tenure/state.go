@@ -53,9 +53,9 @@ const (
 type ending uint8
 
 const (
-	untrusted ending = iota // a loss: the work did not end under a trusted lease
-	trusted                 // a loss: no statement of this id can have removed the row
-	removed                 // a success: an earlier statement of this id may have removed it
+	untrusted ending = iota // the lock was lost, since the work did not end under a trusted lease
+	trusted                 // the lock was lost, since no statement of this id can have removed the row
+	removed                 // the release has succeeded, since an earlier statement of this id may have removed it
 )
 
 type event uint8
