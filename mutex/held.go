@@ -88,13 +88,13 @@ func (h *heldLock) changed(before, after guard.State) {
 		h.stopRenewing()
 	}
 	if after.Unlocked && !before.Unlocked {
-		h.unlocked()
+		h.beforeRelease()
 	}
 	if after.Loss != before.Loss {
 		h.lost(after)
 	}
 	if after.Released && !before.Released {
-		h.released(after.ReleaseErr)
+		h.afterRelease(after.ReleaseErr)
 	}
 }
 

@@ -14,25 +14,29 @@ import (
 // This file has an Unlock, in the order of events. [guard.Guard.Unlock] first ends the guard's context, and the renewals
 // stop. Only then may the row go (rule 8). The guard takes three steps, once:
 //
-//  1. [heldLock.unlocked]: the client counts the release.
+//  1. [heldLock.beforeRelease]: the client notes the release, so that Close waits for it.
 //  2. [heldLock.release]: the row is passed on, deleted, or left for a minimum hold. Its result is that of Unlock.
-//  3. [heldLock.released]: the client forgets the lock, and the next caller of the name goes on.
+//  3. [heldLock.afterRelease]: the client forgets the lock, and the next caller of the name goes on.
 //
-// If the store does not answer, [tenure.Tenure.Release] retries until the limit of step 2, and Unlock returns
-// ErrUnavailable. The [tenure.Cleaner] then repeats the release in the background, until the store answers or the row
-// has expired. Step 3 does not wait for that. If the row refuses the next caller, [Client.request] deletes it first.
+// A second Unlock waits for the first one, and returns the same result.
+//
+// If the store does not answer, [tenure.Tenure.Release] retries for as long as the lease is trusted, but for at least 1 s
+// and at most 5 s. Then Unlock returns ErrUnavailable, and step 3 follows. The [tenure.Cleaner] repeats the release in
+// the background, until the store answers or the row must have expired. If the row refuses the next caller,
+// [Client.request] repeats the release at once. Close makes a last attempt, and reports the rows that may be left.
 
-// unlocked is step 1. It comes before Unlock returns, so that a Close after it waits for the release.
-func (h *heldLock) unlocked() {
+// beforeRelease is step 1. It comes before Unlock returns, even if step 2 runs in the background.
+func (h *heldLock) beforeRelease() {
 	h.client.tasks.add()
 	h.client.beginRelease()
 }
 
-// release is step 2. ctx has the limit. After a loss, Unlock has returned already.
+// release is step 2. The deadline of ctx is when Unlock should return. For a lost lock it has returned already, and this
+// step runs in the background.
 func (h *heldLock) release(ctx context.Context) error {
 	c, s := h.client, h.control.State()
 	end, _ := ctx.Deadline()
-	within, minHold := c.unlessClosed(time.Until(end)), h.minHold
+	within, minHold := c.briefAfterClose(time.Until(end)), h.minHold
 	if h.unused.Load() || h.reopen && certainlyFailed(s.WorkErr) {
 		minHold = 0
 	}
@@ -40,7 +44,7 @@ func (h *heldLock) release(ctx context.Context) error {
 	var err error
 	switch {
 	case s.Loss != nil:
-		row, err = h.tenure.Release(0, minHold) // one attempt, since no caller waits for the answer
+		row, err = h.tenure.Release(0, minHold) // one attempt with the usual limit of a call, since no caller waits
 	case minHold > 0 || !c.passes:
 		row, err = h.tenure.Release(within, minHold)
 	default:
@@ -88,7 +92,7 @@ func (q *nameQueue) successor(h *heldLock) (_ *tenure.Tenure, waited time.Durati
 }
 
 // dropSuccessor takes that owner id out of the queue if all callers have left, and reports whether it did. No caller can
-// have its grant yet: the queue stands still until the release has ended, since an unlocked guard cannot be lost before.
+// have its grant yet: the queue stands still until step 3.
 func (q *nameQueue) dropSuccessor() bool {
 	q.client.mu.Lock()
 	defer q.client.mu.Unlock()
@@ -100,8 +104,8 @@ func (q *nameQueue) dropSuccessor() bool {
 	return true
 }
 
-// released is step 3. err is the result of step 2.
-func (h *heldLock) released(err error) {
+// afterRelease is step 3. err is the result of step 2.
+func (h *heldLock) afterRelease(err error) {
 	c := h.client
 	defer c.tasks.done()
 	if errors.Is(err, ErrLost) {
@@ -136,14 +140,14 @@ func (h *heldLock) giveBack(g *Guard) {
 // briefRelease is the limit of a release after Close has stopped waiting, because the program is about to exit.
 const briefRelease = 100 * time.Millisecond
 
-func (c *Client) unlessClosed(limit time.Duration) time.Duration {
+func (c *Client) briefAfterClose(limit time.Duration) time.Duration {
 	if c.finished.Load() {
 		return briefRelease
 	}
 	return limit
 }
 
-// releaseLimit returns how long the clean-up of a row may take, which lasts for this much longer.
+// releaseLimit returns how long the clean-up of a row may take. left is how long the row would still be trusted.
 func (c *Client) releaseLimit(left time.Duration) time.Duration {
-	return c.unlessClosed(call.ReleaseLimit(left))
+	return c.briefAfterClose(call.ReleaseLimit(left))
 }
