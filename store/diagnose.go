@@ -26,7 +26,7 @@ type Finding struct {
 
 // FailedCheck returns the Finding of a check that failed with an error of the store.
 func FailedCheck(check string, err error) Finding {
-	f := Finding{Check: check, Found: err.Error(), Problem: true, Remedy: "check that the store runs and can be reached from here, then try again"}
+	f := Finding{Check: check, Found: err.Error(), Problem: true, Remedy: "check that the store runs and can be reached from here, and that the port is right"}
 	if wrong, ok := errors.AsType[*MisconfiguredError](err); ok {
 		f.Remedy = wrong.Remedy
 		if wrong.Err != nil {

@@ -62,6 +62,8 @@ func (l singleLineError) Error() string {
 	attempts := strings.Split(l.error.Error(), "\n")
 	for i, attempt := range attempts {
 		attempt = strings.Join(strings.Fields(attempt), " ")
+		// The driver wraps a nil error if another kind of server answers.
+		attempt = strings.Replace(attempt, "unexpected message: %!w(<nil>)", "unexpected message; is this the port of a PostgreSQL server?", 1)
 		address, _ := strings.CutSuffix(attempt, " tls error: "+noTLS)
 		again := i+1 < len(attempts) && strings.HasPrefix(strings.TrimSpace(attempts[i+1]), address)
 		if !again && !slices.Contains(kept, attempt) {

@@ -15,6 +15,7 @@ func TestLine(t *testing.T) {
 		"login:\n\ta:1 (a): tls error: server refused TLS connection\n\ta:1 (a): wrong password": "login: a:1 (a): wrong password",
 		"login:\n\ta:1 (a): tls error: server refused TLS connection\n\tb:1 (b): refused":        "login: a:1 (a): tls error: server refused TLS connection b:1 (b): refused",
 		"login: a:1 (a): tls error: server refused TLS connection":                               "login: a:1 (a): tls error: server refused TLS connection",
+		"login: a:1 (a): received unexpected message: %!w(<nil>)":                                "login: a:1 (a): received unexpected message; is this the port of a PostgreSQL server?",
 	} {
 		assert.Equal(t, want, singleLineError{errors.New(text)}.Error())
 	}
