@@ -165,6 +165,8 @@ func (a *app) noMatch(ctx context.Context, st store.Inspector, claim store.Claim
 		return nothingToBreak(ctx, st, claim.Name)
 	case l.Owner == store.BrokenOwner(claim.Owner):
 		return &exitError{codeNoMatch, fmt.Errorf("%s\nto free it at once: %s", display.HeldBy(l), a.breakCommand(l, "--now"))}
+	case claim.Owner == display.Instance(l.Owner) && breakable(l): // as list prints it
+		return &exitError{codeNoMatch, fmt.Errorf("--owner needs the whole owner, with the part after the slash: %s", a.breakCommand(l))}
 	}
 	return &exitError{codeNoMatch, fmt.Errorf("nothing to break: %s is held by %s since %s", display.Quote(l.Name), display.Plain(l.Owner), display.Stamp(l.Acquired))}
 }

@@ -123,6 +123,22 @@ func TestTickOutlastsALateServer(t *testing.T) {
 	assert.Positive(t, runs[0].LateSeconds)
 }
 
+func TestRunThatEndsInAnOutageWarnsOfItsHistory(t *testing.T) {
+	pace.Long(t)
+	t.Parallel()
+	f := fleetOnServer(t, simtest.Run(t, mssqlsim.Options{}).DSN())
+	p := &process{Cmd: exec.CommandContext(t.Context(), "leasehold", "run", "job", "--min-hold", "1h", "--ttl", "1h", "--", "stay")}
+	p.out = bufio.NewReader(must(p.StdoutPipe()))
+	p.Env, p.Stderr = f.env, p.Stdout
+	in := must(p.StdinPipe())
+	require.NoError(t, p.Start())
+	p.line(t) // the command has started
+	f.sleep()
+	require.NoError(t, in.Close())
+	assert.Contains(t, string(must(io.ReadAll(p.out))), `the history of "job" may lack this run`)
+	assert.Zero(t, p.code())
+}
+
 func TestHistoryTellsTicksApart(t *testing.T) {
 	pace.Long(t)
 	t.Parallel()

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
+	"github.com/aaravsoft/leasehold/internal/humanize"
 	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -27,8 +28,8 @@ Runs are skipped meanwhile, and say who has paused the job, why, and until when.
 Every client of the table is kept out, also earlier versions and .NET programs.
 
 A job that is running finishes first. pause waits for it; if you interrupt that,
-nothing is paused. A later pause replaces an earlier one. With --slots, each
-slot is a name of its own.`,
+nothing is paused. A later pause replaces an earlier one. With --slots, pause
+each slot: NAME, "NAME (2)", and so on.`,
 		Example:           `  leasehold pause nightly --for 3d --note "moving the archive"`,
 		Args:              nameArg,
 		ValidArgsFunction: a.completeJob,
@@ -79,12 +80,24 @@ func (a *app) pause(ctx context.Context, p jobs.Pause) error {
 	if err != nil {
 		return explainWait(ctx, st, p.Name, err)
 	}
-	if history, err := readHistory(ctx, st, p.Name); err == nil {
-		if _, ran := history.Last(); !ran {
-			a.notices.Tell("no run of %s is known; check that the name is right", display.Quote(p.Name))
+	a.warnIfNotTheJob(ctx, st, p.Name)
+	return a.printf("%s\n", display.PausedBy(row))
+}
+
+// warnIfNotTheJob warns if the records suggest that a pause of this name does not stop the job that is meant.
+func (a *app) warnIfNotTheJob(ctx context.Context, st jobs.Store, name string) {
+	others, _ := readHistories(ctx, st, name+" (") // the pause is in force, whether this fails or not
+	for _, other := range others {
+		if slot := other[0].Name; humanize.IsSlotOf(slot, name) && !other.Paused() {
+			a.notices.Fault("only the first slot is paused; pause each of the others too, such as %s", display.Quote(slot))
+			return
 		}
 	}
-	return a.printf("%s\n", display.PausedBy(row))
+	if history, err := readHistory(ctx, st, name); err == nil {
+		if _, ran := history.Last(); !ran {
+			a.notices.Tell("no run of %s is known in %s; check the name and the store", display.Quote(name), a.address.Label())
+		}
+	}
 }
 
 func (a *app) newResume() *cobra.Command {

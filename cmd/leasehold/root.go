@@ -15,7 +15,6 @@ import (
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/environ"
-	"github.com/aaravsoft/leasehold/store"
 )
 
 // app is one execution of the tool.
@@ -125,6 +124,9 @@ func (a *app) newRoot() *cobra.Command {
 			}
 		}
 	}
+	for _, cmd := range append([]*cobra.Command{root}, root.Commands()...) {
+		cmd.Args = a.noticeAddress(cmd.Args)
+	}
 	return root
 }
 
@@ -185,15 +187,4 @@ func output(err error) error {
 		return nil
 	}
 	return &exitError{codeSystem, fmt.Errorf("cannot write the output: %w", err)}
-}
-
-// nameArg accepts exactly one valid NAME.
-func nameArg(_ *cobra.Command, args []string) error {
-	switch len(args) {
-	case 0:
-		return usagef("NAME is missing")
-	case 1:
-		return store.ValidateName(args[0])
-	}
-	return usagef("give one NAME; unexpected argument %q", args[1])
 }

@@ -57,7 +57,7 @@ The command finds these variables in its environment:
     LEASEHOLD_OWNER   this grant, as list --wide and show print it
     LEASEHOLD_TOKEN   the fencing token, a number that is greater for every
                       later holder: a resource that refuses smaller ones is
-                      safe from a holder that was paused
+                      safe from a holder that was frozen
     LEASEHOLD_HELD    the owners of all enclosing runs, one per line
     LEASEHOLD_STORE   the store, without a password
 
@@ -76,9 +76,9 @@ Exit codes:
     80   the command was stopped at --max-hold
     126  COMMAND cannot be executed
     127  COMMAND was not found
-    129, 130, 131, 143
-         HUP, INT, QUIT or TERM came before the command was started, or the
-         command had to be killed after it
+    128 plus the number of a signal (INT: 130, TERM: 143)
+         it came before the command was started, or the command had to be
+         killed after it
 
 Left out on purpose:
 

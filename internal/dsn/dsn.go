@@ -98,7 +98,7 @@ var foreignForms = forms{
 	{regexp.MustCompile(`(?i)^(jdbc|r2dbc):`), "it is a URL for JDBC or R2DBC"},
 	{regexp.MustCompile(`^\w+\+\w+://`), "its scheme names a driver, as for SQLAlchemy: remove the + and that name"},
 	{regexp.MustCompile(`^\w*[A-Z]\w*://`), "its scheme has capital letters"},
-	{regexp.MustCompile(`^[\w.:-]+://`), "it has the wrong scheme"},
+	{regexp.MustCompile(`^[\w.:-]+://|^(sqlite3|file):[^=;]*(\?|$)`), "it has the wrong scheme"},
 	{regexp.MustCompile(`(?i)^(sqlserver|postgres|postgresql|mysql|mariadb):`), "the // after its scheme is missing"},
 	{regexp.MustCompile(`^[^=;]*[\s"'<(](postgres|postgresql|sqlserver|mysql|mariadb)://`), "it has other text before the URL, such as a command or a bracket: give only the URL"},
 	{regexp.MustCompile(`^[^=;]*([@/?]|$)`), "it has no scheme"},

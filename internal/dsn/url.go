@@ -176,13 +176,16 @@ func (u URL) WithPassword(secret string) URL {
 	return u
 }
 
-// WithoutSecrets returns the URL without its password and other secrets, and whether there were any.
+// WithoutSecrets returns the URL without its password and other secrets, even under a mistyped name, and whether there
+// were any.
 func (u URL) WithoutSecrets() (safe URL, found bool) {
 	safe = u
 	if u.HasPassword() {
 		safe.Login = url.User(u.Login.Username())
 	}
-	safe.Params = slices.DeleteFunc(slices.Clone(u.Params), func(p Param) bool { return roleOf(p.Key) == password })
+	safe.Params = slices.DeleteFunc(slices.Clone(u.Params), func(p Param) bool {
+		return roleOf(p.Key) == password || oneSlipApart(fold(p.Key), "password")
+	})
 	return safe, u.HasPassword() || len(safe.Params) < len(u.Params)
 }
 

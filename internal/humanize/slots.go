@@ -10,6 +10,12 @@ import (
 
 var slotName = regexp.MustCompile(`^(.+)(?: \(([1-9]\d{0,4})\)|/reader ([1-9]\d{0,4}))$`)
 
+// IsSlotOf reports whether slot is the name of a further slot of the lock name.
+func IsSlotOf(slot, name string) bool {
+	parts := slotName.FindStringSubmatch(slot)
+	return parts != nil && parts[1] == name
+}
+
 // Slots are the live leases of one semaphore, or the slots for the readers of one lock.
 type Slots struct {
 	Name    string

@@ -98,7 +98,7 @@ func (s *Settings) Open(ctx context.Context) (st Store, err error) {
 	case stores.Of(target) == nil: // do not quote it: the password can be anywhere
 		return nil, errorf("%s is not a store: %s; it must be %s", source, dsn.WhyNoURL(target), stores.Forms())
 	default:
-		if source == "--store" && hasPassword(target) {
+		if source == "--store" && HasPassword(target) {
 			s.warn("other users can see the password in --store in the process list: put the URL into $%s instead", StoreVar)
 		}
 		st, err = s.openServer(ctx, target)

@@ -33,6 +33,7 @@ func TestWithoutPassword(t *testing.T) {
 		"sqlserver://host?fedauth=x&ClientAssertion=S3cret!":  "sqlserver://host?fedauth=x",
 		"sqlserver://:S3cret!@host?fedauth=x&userassertion=y": "sqlserver://@host?fedauth=x",
 		"sqlserver://host?trustStorePassword=S3cret!":         "sqlserver://host",
+		"mysql://host/d?pasword=S3cret!":                      "mysql://host/d",
 		"postgres://host/d?sslpassword=S3cret!":               "postgres://host/d",
 		"postgres://u:1/S3cret!@host/d":                       "",
 		"server=x;password=S3cret!":                           "",
@@ -41,7 +42,7 @@ func TestWithoutPassword(t *testing.T) {
 		got, ok := withoutPassword(target)
 		assert.Equal(t, want != "", ok, target)
 		assert.Equal(t, want, got, target)
-		assert.Equal(t, strings.Contains(target, "S3cret!"), hasPassword(target), target)
+		assert.Equal(t, strings.Contains(target, "S3cret!"), HasPassword(target), target)
 	}
 }
 

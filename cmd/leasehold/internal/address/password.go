@@ -89,8 +89,8 @@ func withoutPassword(target string) (string, bool) {
 	return dsn.Trim(target), true
 }
 
-// hasPassword reports whether an address holds a password, or may hold one.
-func hasPassword(target string) bool {
+// HasPassword reports whether an address holds a password, or may hold one.
+func HasPassword(target string) bool {
 	if safe, ok := withoutPassword(target); ok {
 		return safe != dsn.Trim(target)
 	}

@@ -3,11 +3,15 @@ package address
 import (
 	"context"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/dsn"
 	"github.com/aaravsoft/leasehold/internal/stores"
 )
+
+// IsServer reports whether a text begins like the URL of a database server.
+func IsServer(text string) bool { return dsn.Of(text) != nil && strings.Contains(text, "://") }
 
 func (s *Settings) config() stores.Config {
 	return stores.Config{Schema: s.schema, Table: s.table, Replicas: s.replicas, Password: s.password.current, ReadOnly: s.readOnly}
@@ -23,7 +27,7 @@ func (s *Settings) openServer(ctx context.Context, target string) (_ Store, err 
 		return nil, err
 	}
 	for _, replica := range s.replicas {
-		if hasPassword(replica) {
+		if HasPassword(replica) {
 			s.warn("other users can see the password in --replica in the process list: leave it out, and the store's password is used")
 		}
 	}

@@ -74,17 +74,14 @@ func Runs(runs []jobs.Run, width int) string {
 func LastRuns(all []jobs.History, width int) string {
 	rows := [][]string{{"NAME", "LAST SUCCESS", "LAST RUN", "OUTCOME"}}
 	for _, h := range all {
-		succeeded, ran, result := "none", "none", "none"
+		succeeded, ran := "none", "none"
 		if r, ok := h.Last(); ok {
-			ran, result = humanize.Ago(r.Age), r.Summary()
-		}
-		if h.Paused() {
-			result = h[0].Summary()
+			ran = humanize.Ago(r.Age)
 		}
 		if r, ok := h.Success(); ok {
 			succeeded = humanize.Ago(r.Age - r.Took)
 		}
-		rows = append(rows, []string{Plain(h[0].Name), succeeded, ran, result})
+		rows = append(rows, []string{Plain(h[0].Name), succeeded, ran, h.Current().Summary()})
 	}
 	return fit(rows, width)
 }

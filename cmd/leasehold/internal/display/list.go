@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/aaravsoft/leasehold/internal/humanize"
+	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -143,6 +144,8 @@ func Holder(l store.Lease) string {
 	switch {
 	case store.IsBroken(l.Owner):
 		return Instance(l.Owner) + " (broken)"
+	case jobs.IsPause(l):
+		return Instance(jobs.AsShown(l).Owner) + " (paused)"
 	case store.IsFinished(l.Owner):
 		return Instance(l.Owner) + " (done)"
 	}

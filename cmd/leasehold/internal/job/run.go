@@ -143,20 +143,22 @@ func (r *runner) hooks() mutex.Hooks {
 func (r *runner) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), r.closeLimit)
 	defer cancel()
-	if err := r.client.Close(ctx); err != nil {
+	err := r.client.Close(ctx)
+	if err == nil && (ctx.Err() == nil || !r.recorded()) {
+		_ = r.store.Close() // not otherwise, since it would wait for the hanging calls
+		return
+	}
+	if err != nil {
 		text := "the store does not answer: the lock %s is free within %s"
 		if !r.waiting.granted {
 			text = "this run has not had the lock %s; if its request is granted late, that expires within %s"
 		}
 		r.Notices.Fault(text, display.Quote(r.Name), display.Span(max(r.TTL, r.MinHold)))
 		r.Notices.Detail("%v", err)
-		return // the store's Close would wait for the hanging calls
 	}
-	if ctx.Err() != nil && r.recorded() {
+	if r.waiting.granted && r.recorded() {
 		r.Notices.Tell("the store does not answer: the history of %s may lack this run", display.Quote(r.Name))
-		return // likewise
 	}
-	_ = r.store.Close()
 }
 
 // execute runs the command, unless a signal has arrived already. It returns when no process of the group is left.
