@@ -56,7 +56,7 @@ func (n *network) Release(ctx context.Context, claims []store.Claim) ([]store.Re
 	return send(n, func() ([]store.Result, error) { return n.Store.Release(ctx, claims) })
 }
 
-// Listen hides that of the store inside: SQL Server cannot report releases.
+// Listen hides that of the store inside, so that it reports no releases.
 func (n *network) Listen() {}
 
 // reporting is a network to a store that reports releases, as PostgreSQL does.
@@ -207,7 +207,7 @@ func TestGrowthOfWaiting(t *testing.T) {
 	if *growth {
 		sizes = [][2]int{{1, 1}, {10, 1}, {100, 1}, {1000, 1}, {1, 10}, {1, 100}, {1, 1000}}
 	}
-	say("| processes that wait | for how many locks | statements a second | with release notifications (PostgreSQL) | the last lock is taken after its expiry |\n|---|---|---|---|---|\n")
+	say("| processes that wait | for how many locks | requests a second, if the store reports no releases | if it reports them | from the expiry until the last lock is taken |\n|---|---|---|---|---|\n")
 	for _, size := range sizes {
 		calls, late := crash(t, size[0], size[1], false)
 		fewer, _ := crash(t, size[0], size[1], true)

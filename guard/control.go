@@ -168,7 +168,7 @@ func (c *Control) change(f func(s *state, now clock.Instant)) state {
 	return s
 }
 
-// arm sets the timer. If the process was paused after the clock was read, the timer would fire late, while work runs
+// arm sets the timer. If the process was frozen after the clock was read, the timer would fire late, while work runs
 // without a lock. So arm checks the clock again. Called with mu held.
 func (c *Control) arm(now clock.Instant) {
 	for {

@@ -27,6 +27,6 @@
 // Only a live guard has a live context. While it is draining the lease is still renewed, so that the work can stop
 // under its protection.
 //
-// A process that is paused notices the end only when it runs again. [Guard.Token] and [Guard.Fence] protect against
+// A process that is frozen notices the end only when it runs again. [Guard.Token] and [Guard.Fence] protect against
 // what it writes before that.
 package guard

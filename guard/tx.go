@@ -13,7 +13,7 @@ import (
 )
 
 // Fence lets a transaction commit only if no other holder has had the lock since this guard got it. A process that was
-// paused between its work and its commit cannot commit over the work of the next holder. The leases must be in the
+// frozen between its work and its commit cannot commit over the work of the next holder. The leases must be in the
 // database that tx changes.
 //
 //	err := guard.Fence(ctx, tx) // the last statement

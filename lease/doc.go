@@ -56,7 +56,7 @@
 // # What is not promised
 //
 // Work that does not check Remaining is not interrupted. If it outlasts trust, it may overlap with the work of the
-// next holder. This can happen even after a check, if the process is paused. If an overlap does harm, pass
+// next holder. This can happen even after a check, if the process is frozen. If an overlap does harm, pass
 // [Lease.Token] to the resource, and let it refuse smaller tokens. Replicas are not checked: if the database fails over
 // to a node that does not have the row, two holders are possible until trust ends.
 package lease

@@ -29,7 +29,7 @@ SET NAMES utf8mb4, autocommit = 1, completion_type = 'NO_CHAIN', sql_mode = 'STR
 	primaryOnly = `sql_safe_updates = IF(` + writable + `, 'OFF', '` + readOnly + `')`
 	readOnly    = "read-only server"
 
-	// After an error the server skips the rest of a text, and the transaction stays open. If the client is paused then,
+	// After an error the server skips the rest of a text, and the transaction stays open. If the client is frozen then,
 	// wait_timeout makes the server hang up and roll back. Otherwise the client does: see [connection.QueryContext].
 	// All texts continue the SET that [request.with] begins.
 	//
