@@ -340,6 +340,31 @@ func TestOverloadStarvesNobody(t *testing.T) {
 		// The batch takes four seconds. In the first one, those that were sent at once are still in front.
 		require.GreaterOrEqual(t, tr.rate(4, 7), capacity/4)
 	})
+	bubble(t, "hasty callers of one name delay neither a patient caller of it, nor those of other names", func(t *testing.T) {
+		tr := overload(t, Config{})
+		for n := 0; tr.at() < 4*time.Second; n++ {
+			tr.callers.Go(func() {
+				g, cancel, err := within(100*time.Millisecond, ownName)(tr.client, 0)
+				defer cancel()
+				if err == nil {
+					assert.NoError(t, g.Unlock())
+				}
+			})
+			if n%20 == 0 {
+				tr.callers.Go(func() {
+					came := time.Now()
+					g, cancel, err := within(5*time.Second, ownName)(tr.client, -n) // the first one wants that name
+					defer cancel()
+					if assert.NoError(t, err) {
+						assert.NoError(t, g.Unlock())
+						assert.Less(t, time.Since(came), time.Second)
+					}
+				})
+			}
+			time.Sleep(20 * time.Millisecond)
+		}
+		tr.end()
+	})
 	bubble(t, "hooks hear of each caller that is shed, and the log once", func(t *testing.T) {
 		var refused atomic.Int64
 		var log strings.Builder

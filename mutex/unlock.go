@@ -31,8 +31,8 @@ func (h *heldLock) beforeRelease() {
 	h.client.beginRelease()
 }
 
-// release is step 2. The deadline of ctx is when Unlock should return. For a lost lock it has returned already, and this
-// step runs in the background.
+// release is step 2. The deadline of ctx is when Unlock should return. If the lock was lost, Unlock has returned already,
+// and this step runs in the background.
 func (h *heldLock) release(ctx context.Context) error {
 	c, s := h.client, h.control.State()
 	end, _ := ctx.Deadline()

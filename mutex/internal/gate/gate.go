@@ -31,8 +31,8 @@ type Gate struct {
 type Need struct {
 	Urgent   bool      // the request keeps a place in line, or uses an answer that will soon be too old
 	Since    time.Time // when the newest caller came
-	GivesUp  time.Time // when it stops waiting for the gate; zero: never
-	Deadline time.Time // when it stops waiting for the answer; zero: never
+	GivesUp  time.Time // when the most patient one stops waiting for the gate; zero: never
+	Deadline time.Time // when that one stops waiting for the answer; zero: never
 }
 
 // Ticket is the turn of one name or set.
@@ -56,7 +56,7 @@ func (t *Ticket) Waits() bool { return !t.since.IsZero() }
 func (t *Ticket) isLate(now time.Time) bool { return !t.lateAt.IsZero() && now.After(t.lateAt) }
 
 // Admit reports whether a request may be sent now. If not, the ticket waits until [Gate.Next] returns it, or until
-// [Gate.Leave]. Call Admit again when the need changes: the ticket keeps its turn.
+// [Gate.Leave]. Call Admit again when the need changes. The ticket keeps its turn, unless it now has far less time.
 func (g *Gate) Admit(now time.Time, t *Ticket, need Need) bool {
 	if t == g.admitted {
 		g.admitted = nil
@@ -70,6 +70,10 @@ func (g *Gate) Admit(now time.Time, t *Ticket, need Need) bool {
 		t.since = now
 	}
 	lane := t.follow(need)
+	if t.element != nil && hastier(lane, t.lane) { // at the front of its old lane it might never fit, and block all behind it
+		g.lanes[t.lane].Remove(t.element)
+		t.element = nil
+	}
 	switch l := &g.lanes[lane]; {
 	case arrives && l.Len() == 0 && g.fits(now, t.deadline): // those in other lanes would have gone if they did fit
 		t.since = time.Time{}
@@ -146,7 +150,7 @@ func (g *Gate) first(now time.Time, lane int) *Ticket {
 			return t
 		}
 		l.Remove(t.element)
-		if t.element = nil; laneFor(t.time) == lane { // or a hasty caller has joined it, who says nothing about this lane
+		if t.element = nil; laneFor(t.time) == lane { // otherwise a caller with more time has joined it
 			l.overloaded, l.time = now, t.time
 		}
 		heap.Push(&g.late, t)

@@ -111,6 +111,17 @@ func TestHastyCallerDoesNotFillTheLaneOfABatch(t *testing.T) {
 	require.Zero(t, r.Full(at(300)))
 }
 
+func TestTicketLeavesALaneThatItWouldBlock(t *testing.T) {
+	for name, need := range map[string]Need{"urgent": {Urgent: true}, "unlimited": {}, "limited": limited(0)} {
+		r := &rig{t: t, tickets: map[string]*Ticket{}}
+		r.window.size, r.requests = 10, 10
+		r.wait(0, "first", need)
+		r.wait(0, "second", need)
+		r.wait(1, "first", Need{Since: at(1), GivesUp: at(50), Deadline: at(50)}) // fits only a nearly idle store
+		require.Equal(t, []string{"second"}, r.order(2), name)
+	}
+}
+
 func TestHopelessCallerDelaysNobody(t *testing.T) {
 	r := &rig{t: t, tickets: map[string]*Ticket{}}
 	r.window.base[Granted], r.requests = 300*time.Millisecond, 10

@@ -26,6 +26,9 @@ func laneFor(left time.Duration) int {
 	return min(limitedLane+(bits.Len64(uint64(max(left, 0)/Slack))+1)/2, lanes-1)
 }
 
+// hastier reports whether lane a is for callers with less time than lane b.
+func hastier(a, b int) bool { return a >= limitedLane && (b < limitedLane || a < b) }
+
 // Full is a set of lanes that take no more callers.
 type Full uint32
 

@@ -39,7 +39,7 @@ type window struct {
 	base [kinds]time.Duration // how long an answer takes without a queue; zero: not known
 
 	answered time.Time // when the last answer came
-	silent   bool      // a request that was sent after that has been given up
+	silent   bool      // a request sent after the last answer has been given up
 
 	began   time.Time // of the current round of answers
 	answers [kinds]sum

@@ -16,11 +16,11 @@ func (l *Callers) admit(now time.Time, urgent bool) bool {
 	if l.Admit == nil {
 		return true
 	}
-	// The newest caller has about the most time. One without a deadline counts when it is first, which it will be.
-	c := l.nth(l.count() - 1)
 	need := gate.Need{Urgent: urgent}
-	if !urgent && !l.nth(0).deadline().IsZero() {
-		need = gate.Need{Since: c.joined, GivesUp: earlier(c.Leaves, c.graceEnds(true)), Deadline: c.deadline()}
+	if all := l.all.summary(); !urgent && !all.neverGivesUp {
+		// The most patient caller counts, or hasty ones could keep it from ever being served.
+		patient, _ := l.all.search(func(s summary) bool { return !s.givesUp.Before(all.givesUp) })
+		need = gate.Need{Since: l.nth(all.callers - 1).joined, GivesUp: all.givesUp, Deadline: patient.deadline()}
 	}
 	l.gated = !l.Admit(now, need)
 	return !l.gated
@@ -28,6 +28,9 @@ func (l *Callers) admit(now time.Time, urgent bool) bool {
 
 // Gated reports whether the last Next would have sent a request, but Admit did not allow it.
 func (l *Callers) Gated() bool { return l.gated }
+
+// givesUp returns when the caller stops waiting for the gate; zero: never.
+func (c *Caller) givesUp() time.Time { return earlier(c.Leaves, c.graceEnds(true)) }
 
 // deadline returns when the caller stops waiting for an answer; zero: never.
 func (c *Caller) deadline() time.Time { return earlier(c.Leaves, c.graceEnds(false)) }
@@ -42,6 +45,13 @@ func (c *Caller) graceEnds(gated bool) time.Time {
 		return c.Until.Add(min(c.Grace, MaxGrace))
 	}
 	return c.Until.Add(c.Grace)
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }
 
 // earlier returns the earlier of two times, of which the zero time means never.

@@ -24,12 +24,16 @@ type summary struct {
 	ends    time.Time // the latest Ends
 	until   time.Time // the earliest Until that has not come
 
+	neverGivesUp bool      // one waits for the gate without limit
+	givesUp      time.Time // the latest [Caller.givesUp]
+
 	// The earliest times at which a hurried caller leaves without an answer. See [Caller.graceEnds].
 	graceEnds, gatedEnds time.Time
 }
 
 func (c *Caller) summary() summary {
-	s := summary{callers: 1, endless: c.Ends.IsZero(), ends: c.Ends, until: c.Until}
+	s := summary{callers: 1, endless: c.Ends.IsZero(), ends: c.Ends, until: c.Until, givesUp: c.givesUp()}
+	s.neverGivesUp = s.givesUp.IsZero()
 	if c.hurried {
 		s.hurried, s.until, s.graceEnds, s.gatedEnds = 1, time.Time{}, c.graceEnds(false), c.graceEnds(true)
 	}
@@ -40,12 +44,10 @@ func (c *Caller) summary() summary {
 }
 
 func (s summary) plus(t summary) summary {
-	if t.ends.After(s.ends) {
-		s.ends = t.ends
-	}
 	return summary{
 		callers: s.callers + t.callers, hurried: s.hurried + t.hurried, served: s.served + t.served,
-		endless: s.endless || t.endless, ends: s.ends, until: earlier(s.until, t.until),
+		endless: s.endless || t.endless, ends: later(s.ends, t.ends), until: earlier(s.until, t.until),
+		neverGivesUp: s.neverGivesUp || t.neverGivesUp, givesUp: later(s.givesUp, t.givesUp),
 		graceEnds: earlier(s.graceEnds, t.graceEnds), gatedEnds: earlier(s.gatedEnds, t.gatedEnds),
 	}
 }
