@@ -20,19 +20,32 @@ func nameArg(_ *cobra.Command, args []string) error {
 	return usagef("give one NAME; unexpected argument %q", args[1])
 }
 
-// noticeAddress wraps the check of a verb's arguments. Users of psql give the store as an argument, and the usual error
-// would show its password.
-func (a *app) noticeAddress(check cobra.PositionalArgs) cobra.PositionalArgs {
-	const remedy = "to choose the store, put its address into $" + address.StoreVar + ", or after --store"
-	return func(cmd *cobra.Command, args []string) error {
-		err := check(cmd, args)
-		quoted := args[:min(len(args), 2)] // no error quotes a later one
-		switch {
-		case err != nil && slices.ContainsFunc(quoted, address.IsServer):
-			return usagef("an argument is an address (not shown, it may hold a password); %s", remedy)
-		case err == nil && len(args) > 0 && address.IsServer(args[0]) && address.HasPassword(args[0]):
-			a.notices.Fault("NAME is an address with a password, and names are stored and shown; %s", remedy)
+// Users of psql give the address of the store as an argument. It is then a wrong argument, or taken for a NAME.
+const howToChooseStore = "to choose the store, put its address into $" + address.StoreVar + ", or after --store"
+
+func isSecret(arg string) bool { return address.IsServer(arg) && address.HasPassword(arg) }
+
+// hideAddresses keeps the arguments that have a password out of all messages.
+func (a *app) hideAddresses() {
+	for _, arg := range a.args {
+		if isSecret(arg) {
+			a.notices.Hide(arg)
 		}
-		return err
 	}
+}
+
+// warnOfSecretName only warns, because any text is a valid name.
+func (a *app) warnOfSecretName(_ *cobra.Command, args []string) {
+	if len(args) > 0 && isSecret(args[0]) {
+		a.notices.Fault("NAME is an address with a password, and names are stored and shown; %s", howToChooseStore)
+	}
+}
+
+// explainUsage follows an error in the command line.
+func (a *app) explainUsage(cmd *cobra.Command) {
+	args := cmd.Flags().Args()
+	if slices.ContainsFunc(args[:min(len(args), 2)], address.IsServer) { // later ones belong to the command of run
+		a.notices.Fault("%s", howToChooseStore)
+	}
+	a.notices.Fault("see %s --help", cmd.CommandPath())
 }

@@ -14,12 +14,21 @@ import (
 func TestAddressAsArgument(t *testing.T) {
 	t.Parallel()
 	f := fleetOnFile(t)
-	const target = "postgres://app:" + secret + "@127.0.0.1:1/app"
-	for _, line := range []string{"?", "help ?", "doctor ?", "schema --apply ?", "serve ?", "show job ?", "list a ?", "run ?", "run job ?", "run job ? -- true"} {
+	const target = "postgres://app:" + secret + `"'\@127.0.0.1:1/app`
+	for _, line := range []string{
+		"?", "help ?", "completion bash ?", "doctor ?", "schema --apply ?", "serve ?", "show job ?", "list a ?", "pause ?",
+		"run ?", "run job ?", "run job ? -- true", "run job ? --full", "run ? backup --full",
+	} {
 		code, out, errs := inProcess(t, f.env, strings.Fields(strings.Replace(line, "?", target, 1))...)
 		assert.Equal(t, codeUsage, code, line)
 		assert.Contains(t, errs, storeVar, line)
 		assert.NotContains(t, out+errs, "cret", line)
+	}
+
+	for _, verb := range []string{"list", "show", "history", "break", "resume"} {
+		_, _, errs := inProcess(t, f.env, verb, target)
+		assert.Contains(t, errs, storeVar, verb)
+		assert.NotContains(t, errs, "cret", verb)
 	}
 
 	_, _, errs := inProcess(t, f.env, "run", "job", "psql", target)

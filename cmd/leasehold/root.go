@@ -31,6 +31,7 @@ type app struct {
 func run(ctx context.Context, args, env []string, stdin, stdout, stderr *os.File) int {
 	a := &app{args: args, env: env, stdin: stdin, stdout: stdout, stderr: stderr, notices: display.NewNotices(stderr)}
 	defer a.notices.Flush()
+	a.hideAddresses()
 	a.root = a.newRoot()
 	a.root.SetArgs(args)
 	cmd, err := a.root.ExecuteContextC(ctx)
@@ -38,7 +39,7 @@ func run(ctx context.Context, args, env []string, stdin, stdout, stderr *os.File
 	if err != nil && err.Error() != "" {
 		a.notices.Fault("%s", a.brief(err))
 		if code == codeUsage {
-			a.notices.Fault("see %s --help", cmd.CommandPath())
+			a.explainUsage(cmd)
 		}
 	}
 	return code
@@ -91,6 +92,7 @@ func (a *app) newRoot() *cobra.Command {
 			}
 			return usagef("there is no command %q", args[0])
 		},
+		PersistentPreRun: a.warnOfSecretName,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			// Without arguments the tool fails. Otherwise a script that lost its arguments would go on as if the job
 			// had run.
@@ -123,9 +125,6 @@ func (a *app) newRoot() *cobra.Command {
 				return root.Args(root, args)
 			}
 		}
-	}
-	for _, cmd := range append([]*cobra.Command{root}, root.Commands()...) {
-		cmd.Args = a.noticeAddress(cmd.Args)
 	}
 	return root
 }

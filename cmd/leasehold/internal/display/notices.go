@@ -3,6 +3,8 @@ package display
 import (
 	"fmt"
 	"io"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -24,6 +26,8 @@ const (
 type Notices struct {
 	Level Level
 	lines chan line
+
+	hidden []string
 }
 
 // line is a message. If written is set, it is closed when all messages before it are written.
@@ -72,10 +76,19 @@ func (n *Notices) say(at Level, format string, args ...any) {
 	if at > n.Level {
 		return
 	}
+	text := fmt.Sprintf(format, args...)
+	for _, secret := range n.hidden {
+		text = strings.ReplaceAll(text, secret, "(not shown)")
+	}
 	select {
-	case n.lines <- line{text: "leasehold: " + Printable(fmt.Sprintf(format, args...)) + "\n"}:
+	case n.lines <- line{text: "leasehold: " + Printable(text) + "\n"}:
 	default:
 	}
+}
+
+// Hide keeps a text out of all messages, however they quote it. Call it before the first message.
+func (n *Notices) Hide(secret string) {
+	n.hidden = append(n.hidden, strconv.Quote(secret), ShellQuote(secret), Plain(secret), secret)
 }
 
 // Fault reports an error or a problem.

@@ -145,7 +145,7 @@ func (r *runner) close() {
 	defer cancel()
 	err := r.client.Close(ctx)
 	if err == nil && (ctx.Err() == nil || !r.recorded()) {
-		_ = r.store.Close() // not otherwise, since it would wait for the hanging calls
+		_ = r.store.Close() // only here: after a failure it would wait for the hanging calls
 		return
 	}
 	if err != nil {
