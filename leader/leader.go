@@ -33,7 +33,7 @@ func Run(ctx context.Context, locks *mutex.Client, name string, lead func(contex
 	if ctx == nil || locks == nil || lead == nil {
 		return fmt.Errorf("leader: %w call of Run: the context, the client or the function is nil", mutex.ErrInvalid)
 	}
-	opts = append(slices.Clip(opts), mutex.WithWait(0), mutex.WithStandby()) // with any WithWait, a standby outwaits a minimum hold too
+	opts = append(slices.Clip(opts), mutex.WithWait(0), mutex.WithStandby()) // WithWait, with any value, makes a standby wait through a minimum hold
 	for failures := 0; ; {
 		var led bool
 		var failure error

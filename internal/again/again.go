@@ -12,7 +12,8 @@ const (
 	// LongestNext is the longest pause of the claim that is next, if nothing tells it of a release.
 	LongestNext = 125 * time.Millisecond
 
-	// Steps is the number of claims that may ask during one pause. So many together ask at most that much more often than one.
+	// Steps is the number of claims that may ask during one pause. So any number of claims together ask at most
+	// Steps times as often as one.
 	Steps = 7
 )
 

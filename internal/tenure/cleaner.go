@@ -30,7 +30,7 @@ type Cleaner struct {
 type orphan struct {
 	tenure  *Tenure
 	why     error     // why its last Release has failed, if it has
-	expires time.Time // its row, unless a late request writes it
+	expires time.Time // when its row expires, unless a late request writes it again
 }
 
 // NewCleaner returns the cleaner of a client. start runs a task on a goroutine of that client. When open ends, the
