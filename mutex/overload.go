@@ -73,14 +73,26 @@ func (c *Client) turnAway(ctx context.Context, wait time.Duration) bool {
 }
 
 // admit reports whether the queue may send a request now. If not, it advances again when it may.
-func (l *waitList) admit(now time.Time, need gate.Need) bool {
-	return l.client.gate.Admit(now, &l.ticket, need)
+//
+// One request serves any of the callers. If they differ much, the queue waits in two lanes, and takes the first turn that
+// comes. With one lane, hasty callers would keep a patient one from being served, or it would take them behind a batch.
+func (l *waitList) admit(now time.Time, patient, newest gate.Need) bool {
+	g, differ := &l.client.gate, !newest.Resembles(patient)
+	admitted := g.Admit(now, &l.ticket, patient) || differ && g.Admit(now, &l.hastyTicket, newest)
+	if admitted {
+		g.Leave(&l.ticket)
+	}
+	if admitted || !differ {
+		g.Leave(&l.hastyTicket)
+	}
+	return admitted
 }
 
 // leaveGateUnless ends the queue's wait for the gate, unless it still has a request to send.
 func (l *waitList) leaveGateUnless(gated bool) {
 	if !gated {
 		l.client.gate.Leave(&l.ticket)
+		l.client.gate.Leave(&l.hastyTicket)
 	}
 	l.client.followGate()
 }

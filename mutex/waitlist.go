@@ -41,13 +41,15 @@ type waitList struct {
 	last          error       // why the last request was refused or failed; nil: no answer yet
 	misconfigured time.Time   // since when the answers have been of that class; zero: the last one was not
 	timer         *time.Timer // calls advance again
-	ticket        gate.Ticket
+
+	ticket, hastyTicket gate.Ticket // see [waitList.admit]
 }
 
 // init connects the list with the queue that contains it, and with the callers in the rules of that queue.
 func (l *waitList) init(c *Client, name string, q waitQueue, callers *queue.Callers) {
 	l.client, l.name, l.queue, l.callers = c, name, q, callers
 	callers.Admit, l.ticket.Wake = l.admit, q.advance
+	l.hastyTicket.Wake = l.ticket.Wake
 }
 
 // add notes a caller that has joined the rules.

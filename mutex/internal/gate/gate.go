@@ -27,15 +27,29 @@ type Gate struct {
 	admitted *Ticket // the one that Next has just returned
 }
 
-// Need describes the callers for whom a request would be sent.
+// Need describes a caller for whom a request would be sent.
 type Need struct {
 	Urgent   bool      // the request keeps a place in line, or uses an answer that will soon be too old
-	Since    time.Time // when the newest caller came
-	GivesUp  time.Time // when the most patient one stops waiting for the gate; zero: never
-	Deadline time.Time // when that one stops waiting for the answer; zero: never
+	Since    time.Time // when the newest caller of its name came
+	GivesUp  time.Time // when it stops waiting for the gate; zero: never
+	Deadline time.Time // when it stops waiting for the answer; zero: never
 }
 
-// Ticket is the turn of one name or set.
+// Resembles reports whether two needs belong in one lane.
+func (n Need) Resembles(other Need) bool { return n.lane(n.Since) == other.lane(other.Since) }
+
+// lane returns the lane for a wait that begins at from.
+func (n Need) lane(from time.Time) int {
+	switch {
+	case n.Urgent:
+		return urgentLane
+	case n.GivesUp.IsZero():
+		return unlimitedLane
+	}
+	return laneFor(n.GivesUp.Sub(from))
+}
+
+// Ticket is a turn of one name or set.
 type Ticket struct {
 	// Wake is for the owner of the Gate, who calls it when [Gate.Next] returns this ticket.
 	Wake func()
@@ -56,7 +70,7 @@ func (t *Ticket) Waits() bool { return !t.since.IsZero() }
 func (t *Ticket) isLate(now time.Time) bool { return !t.lateAt.IsZero() && now.After(t.lateAt) }
 
 // Admit reports whether a request may be sent now. If not, the ticket waits until [Gate.Next] returns it, or until
-// [Gate.Leave]. Call Admit again when the need changes. The ticket keeps its turn, unless it now has far less time.
+// [Gate.Leave]. Call Admit again when the need changes. The ticket keeps its turn, unless [mustMove] says otherwise.
 func (g *Gate) Admit(now time.Time, t *Ticket, need Need) bool {
 	if t == g.admitted {
 		g.admitted = nil
@@ -70,7 +84,7 @@ func (g *Gate) Admit(now time.Time, t *Ticket, need Need) bool {
 		t.since = now
 	}
 	lane := t.follow(need)
-	if t.element != nil && hastier(lane, t.lane) { // at the front of its old lane it might never fit, and block all behind it
+	if t.element != nil && mustMove(t.lane, lane) {
 		g.lanes[t.lane].Remove(t.element)
 		t.element = nil
 	}
@@ -91,17 +105,14 @@ func (g *Gate) Admit(now time.Time, t *Ticket, need Need) bool {
 
 // follow sets the times of a ticket, and returns the lane for this need.
 func (t *Ticket) follow(need Need) int {
-	t.lateAt, t.deadline = time.Time{}, need.Deadline
-	switch {
-	case need.Urgent:
-		return urgentLane
-	case need.GivesUp.IsZero():
-		return unlimitedLane
-	}
 	from := later(need.Since, t.since)
-	t.time = need.GivesUp.Sub(from)
-	t.lateAt = from.Add(t.time / lateAfter)
-	return laneFor(t.time)
+	lane := need.lane(from)
+	t.lateAt, t.deadline = time.Time{}, need.Deadline
+	if lane >= limitedLane {
+		t.time = need.GivesUp.Sub(from)
+		t.lateAt = from.Add(t.time / lateAfter)
+	}
+	return lane
 }
 
 // Leave ends the wait of a ticket, if it waits.

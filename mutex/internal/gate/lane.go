@@ -18,16 +18,22 @@ type lane struct {
 const (
 	urgentLane    = iota
 	unlimitedLane // for callers without a deadline
-	limitedLane   // the first for callers with one; each further lane is for four times as much time
+	limitedLane   // the first for callers with one; each further lane is for up to four times as much time
 	lanes         = limitedLane + 6
 )
 
 func laneFor(left time.Duration) int {
-	return min(limitedLane+(bits.Len64(uint64(max(left, 0)/Slack))+1)/2, lanes-1)
+	if left < 2*Slack { // these do not fit a busy store (see [window.limitWithin]), and must not block those who do
+		return limitedLane
+	}
+	return min(limitedLane+(bits.Len64(uint64(left/Slack))+1)/2, lanes-1)
 }
 
-// hastier reports whether lane a is for callers with less time than lane b.
-func hastier(a, b int) bool { return a >= limitedLane && (b < limitedLane || a < b) }
+// mustMove reports whether a ticket changes lanes when its need changes. One that has become urgent cannot wait behind a
+// batch. One that has less time now might never fit, and would block its old lane.
+func mustMove(from, to int) bool {
+	return from != to && (to == urgentLane || to >= limitedLane && (from < limitedLane || to < from))
+}
 
 // Full is a set of lanes that take no more callers.
 type Full uint32

@@ -16,14 +16,22 @@ func (l *Callers) admit(now time.Time, urgent bool) bool {
 	if l.Admit == nil {
 		return true
 	}
-	need := gate.Need{Urgent: urgent}
-	if all := l.all.summary(); !urgent && !all.neverGivesUp {
-		// The most patient caller counts, or hasty ones could keep it from ever being served.
-		patient, _ := l.all.search(func(s summary) bool { return !s.givesUp.Before(all.givesUp) })
-		need = gate.Need{Since: l.nth(all.callers - 1).joined, GivesUp: all.givesUp, Deadline: patient.deadline()}
+	newest := l.nth(l.count() - 1)
+	need := func(c *Caller) gate.Need {
+		if urgent {
+			return gate.Need{Urgent: true}
+		}
+		return gate.Need{Since: newest.joined, GivesUp: c.givesUp(), Deadline: c.deadline()}
 	}
-	l.gated = !l.Admit(now, need)
+	l.gated = !l.Admit(now, need(l.mostPatient()), need(newest))
 	return !l.gated
+}
+
+// mostPatient returns the caller who would wait longest for the gate.
+func (l *Callers) mostPatient() *Caller {
+	all := l.all.summary()
+	c, _ := l.all.search(func(s summary) bool { return s.neverGivesUp || !all.neverGivesUp && !s.givesUp.Before(all.givesUp) })
+	return c
 }
 
 // Gated reports whether the last Next would have sent a request, but Admit did not allow it.

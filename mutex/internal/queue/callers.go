@@ -35,8 +35,9 @@ func (c *Caller) waits() bool { return c != nil && c.node.caller == c }
 // Callers are the callers of one process that wait for the same name or set. No event walks over them: apart from the
 // callers whose wait it ends, it costs logarithmic time.
 type Callers struct {
-	// Admit reports whether the client has room for a request. Nil means always.
-	Admit func(now time.Time, need gate.Need) bool
+	// Admit reports whether the client has room for a request. It gets the needs of the most patient caller and of the
+	// newest one. Nil means always.
+	Admit func(now time.Time, patient, newest gate.Need) bool
 	gated bool // its last answer was no
 
 	all     *node
