@@ -27,7 +27,7 @@ type Notices struct {
 	Level Level
 	lines chan line
 
-	hidden []string
+	hidden []string // see Hide
 }
 
 // line is a message. If written is set, it is closed when all messages before it are written.
