@@ -203,7 +203,7 @@ func TestOnAServer(t *testing.T) {
 		case "/hijack":
 			conn, _, err := w.(http.Hijacker).Hijack()
 			if assert.NoError(t, err) {
-				_, _ = io.WriteString(conn, "HTTP/1.1 418 Teapot\r\nContent-Length: 0\r\n\r\n")
+				_, _ = io.WriteString(conn, "HTTP/1.1 418 Teapot\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
 				assert.NoError(t, conn.Close())
 			}
 		case "/hints":
