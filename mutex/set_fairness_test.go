@@ -138,7 +138,7 @@ func countedShares(t *testing.T) {
 		{5, 4, 10, 20 * time.Millisecond, 0, 10 * time.Second, 100, 0.6},
 		{50, 100, 1, 5 * time.Second, 0, time.Minute, 10, 0.8},
 		{50, 1, 100, 20 * time.Millisecond, 0, 5 * time.Second, 100, 0.35},
-		{50, 10, 10, 20 * time.Millisecond, time.Second, 5 * time.Second, 200, 0.35},
+		{50, 10, 10, 20 * time.Millisecond, 3 * time.Second, 5 * time.Second, 200, 0.35}, // a single second varies too much
 	} {
 		duration := long(tc.run, tc.long)
 		if duration == 0 || testing.Short() && tc.callers > 1 {
