@@ -84,7 +84,7 @@ func (s *Store) Clear() {
 	s.faults = nil
 }
 
-// Free continues all hanging calls.
+// Free continues all hanging calls. Calls that have begun, but do not hang yet, will not hang either.
 func (s *Store) Free() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -153,13 +153,13 @@ func (s *Store) Finish(ctx context.Context, c store.Claim, hold time.Duration) (
 }
 
 func run[T any](ctx context.Context, s *Store, op Op, claims []store.Claim, call func(context.Context) (T, error)) (T, error) {
-	f := s.meet(op, claims)
+	f, gate := s.meet(op, claims)
 	var none T
 	if f.Before != nil {
 		f.Before()
 	}
 	if f.HangBefore {
-		s.hang()
+		s.hang(gate)
 		ctx = context.WithoutCancel(ctx) // like a statement that was already sent
 	}
 	if f.Panic {
@@ -174,7 +174,7 @@ func run[T any](ctx context.Context, s *Store, op Op, claims []store.Claim, call
 	}
 	time.Sleep(f.Delay)
 	if f.HangAfter {
-		s.hang()
+		s.hang(gate)
 	}
 	if f.Lose != nil {
 		return none, f.Lose
@@ -182,8 +182,8 @@ func run[T any](ctx context.Context, s *Store, op Op, claims []store.Claim, call
 	return answer, err
 }
 
-// meet counts a call, and returns its fault, or the zero Fault.
-func (s *Store) meet(op Op, claims []store.Claim) Fault {
+// meet counts a call, and returns its fault, or the zero Fault. The next Free closes gate.
+func (s *Store) meet(op Op, claims []store.Claim) (_ Fault, gate <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.calls[op]++
@@ -204,9 +204,12 @@ func (s *Store) meet(op Op, claims []store.Claim) Fault {
 				s.faults = append(s.faults[:i:i], s.faults[i+1:]...)
 			}
 		}
-		return met
+		if s.gate == nil && (met.HangBefore || met.HangAfter) {
+			s.gate = make(chan struct{})
+		}
+		return met, s.gate
 	}
-	return Fault{}
+	return Fault{}, nil
 }
 
 func (f *Fault) matches(op Op, claims []store.Claim) bool {
@@ -224,12 +227,8 @@ func (f *Fault) matches(op Op, claims []store.Claim) bool {
 	return false
 }
 
-func (s *Store) hang() {
+func (s *Store) hang(gate <-chan struct{}) {
 	s.mu.Lock()
-	if s.gate == nil {
-		s.gate = make(chan struct{})
-	}
-	gate := s.gate
 	s.blocked++
 	s.mu.Unlock()
 	<-gate
