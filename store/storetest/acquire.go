@@ -4,129 +4,150 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/store"
 )
 
 const ruleFresh = "rule S2: a grant expires TTL after the store's now"
 
-// acquireCases checks rules S1 and S5 with one claim after the other.
-func acquireCases() []testCase {
-	return []testCase{
-		{name: "a free name is granted", run: acquireFree},
-		{name: "a held name is refused", run: acquireHeld},
-		{name: "a released name is free at once", run: acquireReleased},
-		{name: "an expired row is taken over", run: acquireExpired},
-		{name: "own live row keeps Acquired", run: acquireOwnLive},
-		{name: "own expired row is a new acquisition", run: acquireOwnExpired},
-		{name: "names are independent", run: acquireOtherName},
-		{name: "another client sees the row", run: acquireSecondClient},
-	}
-}
-
-func acquireFree(s *suite) {
-	c := claim("job", long)
-	c.Metadata = "a note"
-	l := s.grant(c)
-
-	require.Equal(s, c.Name, l.Name, "the lease of a grant is the row that was written")
-	require.Equal(s, c.Metadata, l.Metadata, "rule S13: metadata is returned as it was given")
-	s.sameTime(l.Renewed, l.Acquired, "a new grant was acquired and renewed at the same time")
-	s.expiresAfter(c.TTL, l, ruleFresh)
-	require.LessOrEqual(s, l.Left, c.TTL+s.h.Granularity, ruleLeft)
-	require.Positive(s, l.Left, ruleLeft)
-	if s.h.Exact {
-		require.InDelta(s, c.TTL, l.Left, float64(s.h.Granularity), ruleLeft)
-	}
-}
-
-func acquireHeld(s *suite) {
-	first := claim("job", long)
-	first.Metadata = "a note"
-	l := s.grant(first)
-
-	for range 3 {
-		second := claim("job", 2*long)
-		second.Metadata = "another note"
-		shown := s.refuse(second)
-		s.sameRow(l, shown, "a refusal shows the holder's row, which it did not touch")
-		require.LessOrEqual(s, shown.Left, l.Left, ruleLeft)
-	}
-	s.holds(first, "rule S1: a refused claim changes nothing")
-}
-
-func acquireReleased(s *suite) {
-	first, second := claim("job", long), claim("job", long)
-	first.Metadata = "a note"
-	s.grant(first)
-	require.NoError(s, s.release(first).Err, "rule S6: Release deletes")
-	l := s.grant(second)
-	require.Empty(s, l.Metadata, "a grant has the metadata of its own claim")
-}
-
-func acquireExpired(s *suite) {
-	first, second := claim("job", s.h.Short), claim("job", long)
-	first.Metadata = "a note"
-	old := s.grant(first)
-	s.expire(old)
-
-	l := s.grant(second)
-	require.Empty(s, l.Metadata, "a grant has the metadata of its own claim")
-	require.True(s, l.Acquired.After(old.Acquired), "a takeover is a new acquisition: %v, before %v", l.Acquired, old.Acquired)
-	s.expiresAfter(second.TTL, l, ruleFresh)
-	s.refuse(first)
-}
-
-func acquireOwnLive(s *suite) {
-	const rule = "rule S5: an Acquire that finds its own live row keeps Acquired, takes the claim's metadata, and extends like Renew"
-	c := claim("job", long)
-	c.Metadata = "a note"
-	first := s.grant(c)
-	s.moment()
-
-	for _, note := range []string{"a better note", ""} {
-		c.Metadata = note
-		c.TTL += time.Minute
+// acquireCases check rules S1 and S5 with one claim after the other.
+var acquireCases = []testCase{
+	{name: "a free name is granted", run: func(s *suite) {
+		c := noted("job", long)
 		l := s.grant(c)
-		s.sameTime(first.Acquired, l.Acquired, rule)
-		require.True(s, l.Renewed.After(first.Renewed), rule)
-		require.Equal(s, note, l.Metadata, rule)
-		s.expiresAfter(c.TTL, l, rule)
-		s.sameRow(l, s.refuse(claim("job", long)), rule)
-	}
+
+		require.Equal(s, c.Name, l.Name, "the lease of a grant is the row that was written")
+		require.Equal(s, c.Metadata, l.Metadata, "rule S13: metadata is returned as it was given")
+		s.sameTime(l.Renewed, l.Acquired, "a new grant was acquired and renewed at the same time")
+		s.expiresAfter(c.TTL, l, ruleFresh)
+		require.LessOrEqual(s, l.Left, c.TTL+s.h.Granularity, ruleLeft)
+		require.Positive(s, l.Left, ruleLeft)
+		if s.h.Exact {
+			require.InDelta(s, c.TTL, l.Left, float64(s.h.Granularity), ruleLeft)
+		}
+	}},
+	{name: "a held name is refused", run: func(s *suite) {
+		first := noted("job", long)
+		l := s.grant(first)
+
+		for range 3 {
+			second := claim("job", 2*long)
+			second.Metadata = "another note"
+			shown := s.refuse(second)
+			s.sameRow(l, shown, "a refusal shows the holder's row, which it did not touch")
+			require.LessOrEqual(s, shown.Left, l.Left, ruleLeft)
+		}
+		s.holds(first, "rule S1: a refused claim changes nothing")
+	}},
+	{name: "a released name is free at once", run: func(s *suite) {
+		first, second := noted("job", long), claim("job", long)
+		s.grant(first)
+		s.giveBack(first)
+		l := s.grant(second)
+		require.Empty(s, l.Metadata, "a grant has the metadata of its own claim")
+	}},
+	{name: "an expired row is taken over", run: func(s *suite) {
+		first, second := noted("job", s.h.Short), claim("job", long)
+		old := s.lapse(first)
+
+		l := s.grant(second)
+		require.Empty(s, l.Metadata, "a grant has the metadata of its own claim")
+		require.True(s, l.Acquired.After(old.Acquired), "a takeover is a new acquisition: %v, before %v", l.Acquired, old.Acquired)
+		s.expiresAfter(second.TTL, l, ruleFresh)
+		s.refuse(first)
+	}},
+	{name: "own live row keeps Acquired", run: func(s *suite) {
+		const rule = "rule S5: an Acquire that finds its own live row keeps Acquired, takes the claim's metadata, and extends like Renew"
+		c := noted("job", long)
+		first := s.grant(c)
+		s.moment()
+
+		for _, note := range []string{"a better note", ""} {
+			c.Metadata = note
+			c.TTL += time.Minute
+			l := s.grant(c)
+			s.sameTime(first.Acquired, l.Acquired, rule)
+			require.True(s, l.Renewed.After(first.Renewed), rule)
+			require.Equal(s, note, l.Metadata, rule)
+			s.expiresAfter(c.TTL, l, rule)
+			s.sameRow(l, s.refuse(claim("job", long)), rule)
+		}
+	}},
+	{name: "own expired row is a new acquisition", run: func(s *suite) {
+		c := claim("job", s.h.Short)
+		old := s.lapse(c)
+
+		c.TTL = long
+		l := s.grant(c)
+		require.True(s, l.Acquired.After(old.Acquired), "rule S5: an expired lease is not revived, not even by its owner's Acquire: Acquired is still %v", l.Acquired)
+		s.sameTime(l.Renewed, l.Acquired, "a new grant was acquired and renewed at the same time")
+		s.expiresAfter(c.TTL, l, ruleFresh)
+		require.Greater(s, l.Token, old.Token, ruleTokens)
+	}},
+	{name: "names are independent", run: func(s *suite) {
+		one := claim("job 1", long)
+		two := one // an owner may hold many names
+		two.Name = "job 2"
+		s.grant(one)
+		s.grant(two)
+		s.giveBack(one)
+		s.refuse(claim("job 2", long))
+		s.grant(claim("job 1", long))
+	}},
+	{name: "another client sees the row", run: func(s *suite) {
+		c := claim("job", long)
+		other := s.second()
+		l := s.grant(c)
+		s.sameRow(l, s.refuseBy(other, claim("job", long)), ruleShowsHolder)
+		s.giveBack(c)
+
+		c = claim("job", long)
+		s.grantBy(other, c)
+		s.refuse(claim("job", long))
+		s.holds(c, "a lease belongs to its owner id, not to the client that acquired it")
+	}},
 }
 
-func acquireOwnExpired(s *suite) {
-	c := claim("job", s.h.Short)
-	old := s.grant(c)
-	s.expire(old)
+const (
+	rulePassed    = "rule S21: the grant replaces the row, with a new token"
+	ruleNotPassed = "rule S21: a claim with a Predecessor is granted only if that owner has the name's live row"
+	rulePassFair  = "rule S21: a name is not passed on if rule S14 reserves it"
+)
 
-	c.TTL = long
-	l := s.grant(c)
-	require.True(s, l.Acquired.After(old.Acquired), "rule S5: an expired lease is not revived, not even by its owner's Acquire: Acquired is still %v", l.Acquired)
-	s.sameTime(l.Renewed, l.Acquired, "a new grant was acquired and renewed at the same time")
-	s.expiresAfter(c.TTL, l, ruleFresh)
-	require.Greater(s, l.Token, old.Token, ruleTokens)
+// passCases check rule S21.
+var passCases = []testCase{
+	{name: "the successor gets the row", run: func(s *suite) {
+		holder := claim("job", 3*long/2)
+		next, before := successor(holder), s.grant(holder)
+		s.moment()
+		after := s.grant(next)
+		require.Greater(s, after.Token, before.Token, rulePassed)
+		require.True(s, after.Acquired.After(before.Acquired), rulePassed)
+		require.Equal(s, next.Metadata, after.Metadata, rulePassed)
+		s.expiresAfter(long, after, rulePassed)
+		s.sameRow(after, s.lost(s.release(holder), rulePassed), rulePassed)
+	}},
+	{name: "only a live row of the predecessor", run: func(s *suite) {
+		former, holder := claim("job", s.h.Short), claim("job", long)
+		s.class(s.try(successor(former)), store.ErrHeld, ruleNotPassed)
+		s.lapse(former)
+		s.class(s.try(successor(former)), store.ErrHeld, ruleNotPassed)
+		s.grant(holder)
+		s.class(s.try(successor(former)), store.ErrHeld, ruleNotPassed)
+		s.holds(holder, ruleNotPassed)
+	}},
+	{name: "not past an owner that has waited longer", needs: queuer | exact, run: func(s *suite) {
+		holder := s.take("job")
+		s.next(waiter(time.Minute), ruleNext)
+		next := successor(holder)
+		s.class(s.try(next), store.ErrHeld, rulePassFair)
+		next.Waited = time.Hour
+		s.grant(next)
+	}},
 }
 
-func acquireOtherName(s *suite) {
-	one := claim("job 1", long)
-	two := one // an owner may hold many names
-	two.Name = "job 2"
-	s.grant(one)
-	s.grant(two)
-	require.NoError(s, s.release(one).Err, "rule S6: Release deletes")
-	s.refuse(claim("job 2", long))
-	s.grant(claim("job 1", long))
-}
-
-func acquireSecondClient(s *suite) {
-	c := claim("job", long)
-	other := s.second()
-	l := s.grant(c)
-	s.sameRow(l, s.refuseBy(other, claim("job", long)), ruleShowsHolder)
-	require.NoError(s, s.release(c).Err, "rule S6: Release deletes")
-
-	c = claim("job", long)
-	s.grantBy(other, c)
-	s.refuse(claim("job", long))
-	s.holds(c, "a lease belongs to its owner id, not to the client that acquired it")
+func successor(to store.Claim) store.Claim {
+	c := claim(to.Name, long)
+	c.Predecessor, c.Metadata = to.Owner, "next"
+	return c
 }

@@ -12,25 +12,101 @@ import (
 
 const ruleOneFailure = "rule S8: the failure of one claim does not affect the answers to the others"
 
-// batchCases checks rule S8.
-func batchCases() []testCase {
-	return []testCase{
-		{name: "empty", run: batchEmpty},
-		{name: "full and mixed", run: batchMixed},
-		{name: "one name, several owners", run: batchOneName},
-		{name: "nothing but invalid claims", run: batchInvalid},
-		{name: "too large", run: batchTooLarge},
-	}
-}
+// batchCases check rule S8.
+var batchCases = []testCase{
+	{name: "empty", run: func(s *suite) {
+		c := s.take("job")
+		for _, none := range [][]store.Claim{nil, {}} {
+			s.renewAll(none)
+			s.releaseAll(none)
+		}
+		s.holds(c, "rule S8: an empty batch changes no row")
+	}},
+	// Neighbours have different fates, and they are not in the order of their names.
+	{name: "full and mixed", run: func(s *suite) {
+		claims := make([]store.Claim, store.MaxBatch)
+		rows := make([]store.Lease, len(claims))
+		var holders []store.Claim // the owners of the foreign rows
+		var short []store.Lease
+		for i := range claims {
+			name := fmt.Sprintf("job %03d", (i*7)%len(claims))
+			claims[i] = claim(name, long+time.Duration(i)*time.Millisecond)
+			switch fateOf(i) {
+			case live:
+				rows[i] = s.grant(claims[i])
+			case expired:
+				claims[i].TTL = s.h.Short
+				rows[i] = s.grant(claims[i])
+				short = append(short, rows[i])
+				claims[i].TTL = long
+			case foreign:
+				holder := claim(name, long)
+				rows[i] = s.grant(holder)
+				holders = append(holders, holder)
+			case missing:
+			case invalid:
+				claims[i] = [3]store.Claim{
+					{Name: name + " ", Owner: claims[i].Owner, TTL: long},
+					{Name: name, Owner: "", TTL: long},
+					{Name: "", Owner: claims[i].Owner, TTL: long},
+				}[i%3]
+			}
+		}
+		s.expire(short...)
 
-func batchEmpty(s *suite) {
-	c := claim("job", long)
-	s.grant(c)
-	for _, none := range [][]store.Claim{nil, {}} {
-		s.renewAll(none)
-		s.releaseAll(none)
-	}
-	s.holds(c, "rule S8: an empty batch changes no row")
+		for i, r := range s.renewAll(claims) {
+			s.fated(fateOf(i), rows[i], r, fmt.Sprintf("%s: renewal %d", ruleOneFailure, i))
+			if fateOf(i) == live {
+				require.Equal(s, claims[i].Name, r.Lease.Name, ruleAnswers)
+				require.Equal(s, claims[i].Owner, r.Lease.Owner, ruleAnswers)
+				s.expiresAfter(claims[i].TTL, r.Lease, "rule S8: each claim of a batch has its own TTL")
+			}
+		}
+		for i, r := range s.releaseAll(claims) {
+			s.fated(fateOf(i), rows[i], r, fmt.Sprintf("%s: release %d", ruleOneFailure, i))
+		}
+		for _, r := range s.releaseAll(holders) {
+			require.NoError(s, r.Err, ruleScoped)
+		}
+	}},
+	{name: "one name, several owners", run: func(s *suite) {
+		one, two, three := claim("job", long), claim("job", long), claim("job", long)
+		l := s.grant(two)
+		claims := []store.Claim{one, two, three}
+		for range 2 {
+			results := s.renewAll(claims)
+			s.lost(results[0], ruleAnswers)
+			require.NoError(s, results[1].Err, ruleAnswers)
+			s.lost(results[2], ruleAnswers)
+			for _, r := range results {
+				require.Equal(s, l.Owner, r.Lease.Owner, ruleShowsRow)
+			}
+			slices.Reverse(claims)
+		}
+		results := s.releaseAll(claims)
+		s.lost(results[0], ruleAnswers)
+		require.NoError(s, results[1].Err, ruleAnswers)
+		s.lost(results[2], ruleAnswers)
+	}},
+	{name: "nothing but invalid claims", run: func(s *suite) {
+		claims := []store.Claim{{}, {Name: "job", TTL: long}, {Owner: "somebody", TTL: long}}
+		for _, r := range append(s.renewAll(claims), s.releaseAll(claims)...) {
+			s.class(r.Err, store.ErrInvalid, ruleOneFailure)
+		}
+	}},
+	{name: "too large", run: func(s *suite) {
+		const rule = "rule S8: a batch has at most MaxBatch claims"
+		held := claim("job", long)
+		old := s.grant(held)
+		claims := []store.Claim{held}
+		for len(claims) <= store.MaxBatch {
+			claims = append(claims, claim("another job", long))
+		}
+		s.moment()
+		s.class(errorOf(s.st.Renew(s.Context(), claims)), store.ErrInvalid, rule)
+		s.class(errorOf(s.st.Release(s.Context(), claims)), store.ErrInvalid, rule)
+		s.sameRow(old, s.refuse(claim("job", long)), rule)
+	}},
 }
 
 // fate is the state of the row for a claim in a mixed batch.
@@ -44,81 +120,14 @@ const (
 	invalid
 )
 
-// batchMixed sends MaxBatch claims. Neighbours have different fates, and they are not in the order of their names.
-func batchMixed(s *suite) {
-	claims := make([]store.Claim, store.MaxBatch)
-	rows := make([]store.Lease, len(claims))
-	holders := make([]store.Claim, len(claims)) // the owners of the foreign rows
-	var short []store.Lease
-	for i := range claims {
-		name := fmt.Sprintf("job %03d", (i*7)%len(claims))
-		claims[i] = claim(name, long+time.Duration(i)*time.Millisecond)
-		switch fateOf(i) {
-		case live:
-			rows[i] = s.grant(claims[i])
-		case expired:
-			claims[i].TTL = s.h.Short
-			rows[i] = s.grant(claims[i])
-			short = append(short, rows[i])
-		case foreign:
-			holders[i] = claim(name, long)
-			rows[i] = s.grant(holders[i])
-		case missing, invalid: // no row
-		}
-	}
-	s.expire(short...)
-	for i := range claims {
-		switch fateOf(i) {
-		case live, foreign, missing:
-		case expired:
-			claims[i].TTL = long
-		case invalid:
-			claims[i] = [3]store.Claim{
-				{Name: claims[i].Name + " ", Owner: claims[i].Owner, TTL: long},
-				{Name: claims[i].Name, Owner: "", TTL: long},
-				{Name: "", Owner: claims[i].Owner, TTL: long},
-			}[i%3]
-		}
-	}
-
-	for i, r := range s.renewAll(claims) {
-		rule := fmt.Sprintf("%s: renewal %d", ruleOneFailure, i)
-		if fateOf(i) == live {
-			require.NoError(s, r.Err, rule)
-			require.Equal(s, claims[i].Name, r.Lease.Name, ruleAnswers)
-			require.Equal(s, claims[i].Owner, r.Lease.Owner, ruleAnswers)
-			s.expiresAfter(claims[i].TTL, r.Lease, "rule S8: each claim of a batch has its own TTL")
-			continue
-		}
-		s.fated(fateOf(i), rows[i], r, rule)
-	}
-	for i, r := range s.releaseAll(claims) {
-		rule := fmt.Sprintf("%s: release %d", ruleOneFailure, i)
-		if fateOf(i) == live {
-			require.NoError(s, r.Err, rule)
-			continue
-		}
-		s.fated(fateOf(i), rows[i], r, rule)
-	}
-
-	var untouched []store.Claim
-	for i := range claims {
-		if fateOf(i) == foreign {
-			untouched = append(untouched, holders[i])
-		}
-	}
-	for _, r := range s.releaseAll(untouched) {
-		require.NoError(s, r.Err, ruleScoped)
-	}
-}
-
 func fateOf(i int) fate { return fate(i) % (invalid + 1) }
 
-// fated checks the answer to a claim without a live lease.
+// fated checks the answer to a claim of a mixed batch.
 func (s *suite) fated(f fate, row store.Lease, r store.Result, rule string) {
 	s.Helper()
 	switch f {
-	case live: // checked by the caller
+	case live:
+		require.NoError(s, r.Err, rule)
 	case expired:
 		if shown := s.lost(r, rule); shown.Owner != "" { // otherwise the store has swept it
 			s.sameRow(row, shown, rule)
@@ -126,52 +135,43 @@ func (s *suite) fated(f fate, row store.Lease, r store.Result, rule string) {
 	case foreign:
 		s.sameRow(row, s.lost(r, rule), rule)
 	case missing:
-		require.Equal(s, store.Lease{}, s.lost(r, rule), rule)
+		require.Zero(s, s.lost(r, rule), rule)
 	case invalid:
 		s.class(r.Err, store.ErrInvalid, rule)
 		require.Equal(s, store.Lease{}, r.Lease, rule)
 	}
 }
 
-func batchOneName(s *suite) {
-	one, two, three := claim("job", long), claim("job", long), claim("job", long)
-	l := s.grant(two)
-	claims := []store.Claim{one, two, three}
-	for _, answer := range []func([]store.Claim) []store.Result{s.renewAll, s.renewAll} {
-		results := answer(claims)
-		s.lost(results[0], ruleAnswers)
-		require.NoError(s, results[1].Err, ruleAnswers)
-		s.lost(results[2], ruleAnswers)
-		for _, r := range results {
-			require.Equal(s, l.Owner, r.Lease.Owner, ruleShowsRow)
-		}
-		slices.Reverse(claims)
-	}
-	results := s.releaseAll(claims)
-	s.lost(results[0], ruleAnswers)
-	require.NoError(s, results[1].Err, ruleAnswers)
-	s.lost(results[2], ruleAnswers)
+const ruleBlocked = "rule S8: a row that another session has locked does not affect the answers to the other claims"
+
+// lockedCases check what a store does while another session has locked a row.
+var lockedCases = []testCase{
+	{name: "Renew answers for the others", run: func(s *suite) { aroundLockedRow(s, s.renewAll) }},
+	{name: "Release answers for the others", run: func(s *suite) { aroundLockedRow(s, s.releaseAll) }},
+	{name: "its name is not granted, but others are", run: func(s *suite) {
+		holder := s.take("job")
+		unlock := s.h.LockRow(s.T, s.st, holder.Name)
+		s.grant(claim("free", long))
+		err := s.try(claim("job", s.h.Short))
+		unlock()
+		require.Error(s, err, "rule S1: a locked row is not a missing row")
+		s.holds(holder, ruleScoped)
+	}},
+	{name: "Survey does not wait", needs: surveyor, run: func(s *suite) {
+		s.grant(claim("job", long))
+		defer s.h.LockRow(s.T, s.st, "job")()
+		found, err := s.surveyor().Survey(s.Context(), []string{"job", "free"})
+		require.NoError(s, err, "rule S20: Survey waits for no locked row")
+		require.Contains(s, found.Free, "free", "rule S20: Survey waits for no locked row")
+	}},
 }
 
-func batchInvalid(s *suite) {
-	claims := []store.Claim{{}, {Name: "job", TTL: long}, {Owner: "somebody", TTL: long}}
-	for _, r := range append(s.renewAll(claims), s.releaseAll(claims)...) {
-		s.class(r.Err, store.ErrInvalid, ruleOneFailure)
-	}
-}
-
-func batchTooLarge(s *suite) {
-	const rule = "rule S8: a batch has at most MaxBatch claims"
-	held := claim("job", long)
-	old := s.grant(held)
-	claims := []store.Claim{held}
-	for len(claims) <= store.MaxBatch {
-		claims = append(claims, claim("another job", long))
-	}
-	s.moment()
-	_, err := s.st.Renew(s.Context(), claims)
-	s.class(err, store.ErrInvalid, rule)
-	_, err = s.st.Release(s.Context(), claims)
-	s.class(err, store.ErrInvalid, rule)
-	s.sameRow(old, s.refuse(claim("job", long)), rule)
+// aroundLockedRow sends a batch of three claims, of which the second one has a locked row.
+func aroundLockedRow(s *suite, send func([]store.Claim) []store.Result) {
+	claims := s.takeAll("a", "b", "c")
+	defer s.h.LockRow(s.T, s.st, "b")()
+	results := send(claims)
+	require.NoError(s, results[0].Err, ruleBlocked)
+	require.NoError(s, results[2].Err, ruleBlocked)
+	s.class(results[1].Err, store.ErrUnavailable, "rule S8: a claim whose row is locked is not lost")
 }

@@ -16,36 +16,44 @@ import (
 
 const ruleOneWinner = "rule S1: of any number of concurrent claims on one free name exactly one is granted"
 
-// concurrencyCases checks rule S1 under contention, and that a store is safe for concurrent use (S11).
-func concurrencyCases() []testCase {
-	return []testCase{
-		{name: "one winner for a free name", run: raceForFree},
-		{name: "one winner for a released name", run: raceForReleased},
-		{name: "one winner for an expired row", run: raceForExpired},
-		{name: "one holder at a time", run: func(s *suite) { s.turns("job", 5*s.h.Rounds, false) }},
-		{name: "many names at once", run: manyNames},
-	}
-}
-
-func raceForFree(s *suite) {
-	for i := range s.h.Rounds {
-		s.race(fmt.Sprintf("job %d", i))
-	}
-}
-
-func raceForReleased(s *suite) {
-	for range s.h.Rounds {
-		winner := s.race("job")
-		require.NoError(s, s.release(store.Claim{Name: "job", Owner: winner.Owner}).Err, ruleDeletes)
-	}
-}
-
-func raceForExpired(s *suite) {
-	for i := range s.h.Rounds {
-		name := fmt.Sprintf("job %d", i)
-		s.expire(s.grant(claim(name, s.h.Short)))
-		s.race(name)
-	}
+// concurrencyCases check rule S1 under contention, and that a store is safe for concurrent use (S11).
+var concurrencyCases = []testCase{
+	{name: "one winner for a free name", run: func(s *suite) {
+		for i := range s.h.Rounds {
+			s.race(fmt.Sprintf("job %d", i))
+		}
+	}},
+	{name: "one winner for a released name", run: func(s *suite) {
+		for range s.h.Rounds {
+			winner := s.race("job")
+			s.giveBack(store.Claim{Name: "job", Owner: winner.Owner})
+		}
+	}},
+	{name: "one winner for an expired row", run: func(s *suite) {
+		for i := range s.h.Rounds {
+			name := fmt.Sprintf("job %d", i)
+			s.lapse(claim(name, s.h.Short))
+			s.race(name)
+		}
+	}},
+	{name: "one holder at a time", run: func(s *suite) { s.turns("job", 5*s.h.Rounds, false) }},
+	// For the race detector, and to find stores that mix up their rows.
+	{name: "many names at once", run: func(s *suite) {
+		clients := s.clients()
+		errs := make([]error, s.h.Racers)
+		var workers sync.WaitGroup
+		for i := range errs {
+			workers.Go(func() {
+				for range s.h.Rounds {
+					if errs[i] == nil {
+						errs[i] = s.everything(clients[i%len(clients)], fmt.Sprintf("job %d", i))
+					}
+				}
+			})
+		}
+		workers.Wait()
+		require.NoError(s, errors.Join(errs...), "rule S11: a store is safe for concurrent use")
+	}},
 }
 
 // race lets Racers goroutines of two clients claim one free name at the same time, and returns the one grant.
@@ -184,24 +192,6 @@ func (t *turns) fail(err error) {
 	defer t.mu.Unlock()
 	t.trouble = errors.Join(t.trouble, err)
 	t.end()
-}
-
-// manyNames uses many names at once, for the race detector and to find stores that mix up their rows.
-func manyNames(s *suite) {
-	clients := s.clients()
-	errs := make([]error, s.h.Racers)
-	var workers sync.WaitGroup
-	for i := range errs {
-		workers.Go(func() {
-			for range s.h.Rounds {
-				if errs[i] == nil {
-					errs[i] = s.everything(clients[i%len(clients)], fmt.Sprintf("job %d", i))
-				}
-			}
-		})
-	}
-	workers.Wait()
-	require.NoError(s, errors.Join(errs...), "rule S11: a store is safe for concurrent use")
 }
 
 // everything uses one name in all ways. It runs on several goroutines, so it must not end the test.

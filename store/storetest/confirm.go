@@ -46,7 +46,7 @@ func confirms(t *testing.T, h Harness) {
 		catchUp()
 		shows([]store.Lease{second, renewed}, second.Expires, renewed.Expires)
 
-		require.NoError(s, s.release(c).Err, ruleDeletes)
+		s.giveBack(c)
 		catchUp()
 		shows([]store.Lease{renewed}, never)
 	})

@@ -14,67 +14,71 @@ const (
 	ruleLate    = "rule S3: the new Expires is now+TTL if that is later; else the old value if it is at most now+2*TTL; else now+TTL"
 )
 
-// expiryCases checks rules S2 and S3.
-func expiryCases() []testCase {
-	cases := []testCase{
-		{name: "expired for all clients", run: expiredForAll},
-		{name: "expired at Expires, not before", needs: exact, run: expiredAtExpires},
-		{name: "Left counts down", needs: exact, run: leftCountsDown},
-		{name: "clock steps over the expiry", needs: steps, run: stepOverExpiry},
-		{name: "clock steps back before another's claim", needs: steps, run: stepBackForeign},
-	}
-	for _, again := range []struct {
-		op   string
-		send func(s *suite, c store.Claim) store.Lease
-	}{
-		{"renew", func(s *suite, c store.Claim) store.Lease { return s.holds(c, ruleLate) }},
-		{"acquire again", func(s *suite, c store.Claim) store.Lease { return s.grant(c) }},
-	} {
-		cases = append(cases,
-			testCase{name: again.op + " never shortens", run: func(s *suite) { neverShortens(s, again.send) }},
-			testCase{name: again.op + " after a step", needs: steps, run: func(s *suite) { extendsAfterStep(s, again.send) }},
-		)
-	}
-	return cases
+// expiryCases check rules S2 and S3.
+var expiryCases = []testCase{
+	{name: "expired for all clients", run: func(s *suite) {
+		c := claim("job", s.h.Short)
+		s.lapse(c)
+		s.lost(s.renew(c), ruleExpired)
+		s.grant(claim("job", long))
+		s.refuse(c)
+	}},
+	{name: "expired at Expires, not before", needs: exact, run: func(s *suite) {
+		const ttl = 10 * time.Second
+		tick := time.Millisecond + s.h.Granularity
+		live, late, taken := claim("live", ttl), claim("late", ttl), claim("taken", ttl)
+		s.grant(live)
+		s.grant(late)
+		s.grant(taken)
+
+		s.elapse(ttl - tick)
+		s.holds(live, "rule S2: a lease is valid until Expires")
+		shown := s.refuse(claim("taken", ttl))
+		require.InDelta(s, tick, shown.Left, float64(s.h.Granularity), ruleLeft)
+
+		s.elapse(tick + s.h.Granularity)
+		s.lost(s.renew(late), ruleExpired)
+		s.grant(claim("taken", ttl))
+	}},
+	{name: "Left counts down", needs: exact, run: func(s *suite) {
+		s.grant(claim("job", 10*time.Second))
+		s.elapse(3 * time.Second)
+		require.InDelta(s, 7*time.Second, s.refuse(claim("job", long)).Left, float64(s.h.Granularity), ruleLeft)
+		s.elapse(4 * time.Second)
+		require.InDelta(s, 3*time.Second, s.refuse(claim("job", long)).Left, float64(s.h.Granularity), ruleLeft)
+	}},
+	{name: "clock steps over the expiry", needs: steps, run: func(s *suite) {
+		mine, other := claim("job", 30*time.Minute), claim("job", 30*time.Minute)
+		s.grant(mine)
+		s.step(40 * time.Minute)
+		s.lost(s.renew(mine), ruleExpired)
+		l := s.grant(other)
+		s.expiresAfter(other.TTL, l, ruleFresh)
+		shown := s.lost(s.renew(mine), ruleExpired)
+		require.Equal(s, other.Owner, shown.Owner, "a lost renewal shows the row now under that name")
+	}},
+	{name: "clock steps back before another's claim", needs: steps, run: func(s *suite) {
+		mine := claim("job", 30*time.Minute)
+		old := s.grant(mine)
+		s.step(-12 * time.Hour)
+		shown := s.refuse(claim("job", 30*time.Minute))
+		s.sameRow(old, shown, "rule S2: a lease keeps its Expires when the clock steps")
+		require.Greater(s, shown.Left, mine.TTL, ruleLeft)
+
+		l := s.grant(claim("new job", 30*time.Minute))
+		s.expiresAfter(30*time.Minute, l, ruleFresh)
+	}},
+	{name: "renew never shortens", run: func(s *suite) { neverShortens(s, s.extend) }},
+	{name: "renew after a step", needs: steps, run: func(s *suite) { extendsAfterStep(s, s.extend) }},
+	{name: "acquire again never shortens", run: func(s *suite) { neverShortens(s, s.grant) }},
+	{name: "acquire again after a step", needs: steps, run: func(s *suite) { extendsAfterStep(s, s.grant) }},
 }
 
-func expiredForAll(s *suite) {
-	c := claim("job", s.h.Short)
-	s.expire(s.grant(c))
-	s.lost(s.renew(c), ruleExpired)
-	s.grant(claim("job", long))
-	s.refuse(c)
-}
-
-func expiredAtExpires(s *suite) {
-	const ttl = 10 * time.Second
-	tick := time.Millisecond + s.h.Granularity
-	live, late, taken := claim("live", ttl), claim("late", ttl), claim("taken", ttl)
-	s.grant(live)
-	s.grant(late)
-	s.grant(taken)
-
-	s.elapse(ttl - tick)
-	s.holds(live, "rule S2: a lease is valid until Expires")
-	shown := s.refuse(claim("taken", ttl))
-	require.InDelta(s, tick, shown.Left, float64(s.h.Granularity), ruleLeft)
-
-	s.elapse(tick + s.h.Granularity)
-	s.lost(s.renew(late), ruleExpired)
-	s.grant(claim("taken", ttl))
-}
-
-func leftCountsDown(s *suite) {
-	s.grant(claim("job", 10*time.Second))
-	s.elapse(3 * time.Second)
-	require.InDelta(s, 7*time.Second, s.refuse(claim("job", long)).Left, float64(s.h.Granularity), ruleLeft)
-	s.elapse(4 * time.Second)
-	require.InDelta(s, 3*time.Second, s.refuse(claim("job", long)).Left, float64(s.h.Granularity), ruleLeft)
-}
+func (s *suite) extend(c store.Claim) store.Lease { return s.holds(c, ruleLate) }
 
 // neverShortens needs no waiting. The second request comes a little later than the first, which makes no difference to
 // any line of the table.
-func neverShortens(s *suite, send func(*suite, store.Claim) store.Lease) {
+func neverShortens(s *suite, send func(store.Claim) store.Lease) {
 	for i, line := range []struct {
 		first, second time.Duration
 		keeps         bool // keeps the old Expires
@@ -91,7 +95,7 @@ func neverShortens(s *suite, send func(*suite, store.Claim) store.Lease) {
 		old := s.grant(c)
 		s.moment()
 		c.TTL = line.second
-		l := send(s, c)
+		l := send(c)
 
 		rule := fmt.Sprintf("%s: TTL was %v, is %v", ruleLate, line.first, line.second)
 		if line.keeps {
@@ -104,7 +108,7 @@ func neverShortens(s *suite, send func(*suite, store.Claim) store.Lease) {
 	}
 }
 
-func extendsAfterStep(s *suite, send func(*suite, store.Claim) store.Lease) {
+func extendsAfterStep(s *suite, send func(store.Claim) store.Lease) {
 	const ttl = 30 * time.Minute
 	for i, line := range []struct {
 		step  time.Duration
@@ -120,7 +124,7 @@ func extendsAfterStep(s *suite, send func(*suite, store.Claim) store.Lease) {
 		c := claim(fmt.Sprintf("line %d", i), ttl)
 		old := s.grant(c)
 		s.step(line.step)
-		l := send(s, c)
+		l := send(c)
 		s.step(-line.step)
 
 		rule := fmt.Sprintf("%s: the clock stepped by %v", ruleLate, line.step)
@@ -131,27 +135,4 @@ func extendsAfterStep(s *suite, send func(*suite, store.Claim) store.Lease) {
 		}
 		s.sameTime(old.Acquired, l.Acquired, "rule S5: Acquired stays")
 	}
-}
-
-func stepOverExpiry(s *suite) {
-	mine, other := claim("job", 30*time.Minute), claim("job", 30*time.Minute)
-	s.grant(mine)
-	s.step(40 * time.Minute)
-	s.lost(s.renew(mine), ruleExpired)
-	l := s.grant(other)
-	s.expiresAfter(other.TTL, l, ruleFresh)
-	shown := s.lost(s.renew(mine), ruleExpired)
-	require.Equal(s, other.Owner, shown.Owner, "a lost renewal shows the row now under that name")
-}
-
-func stepBackForeign(s *suite) {
-	mine := claim("job", 30*time.Minute)
-	old := s.grant(mine)
-	s.step(-12 * time.Hour)
-	shown := s.refuse(claim("job", 30*time.Minute))
-	s.sameRow(old, shown, "rule S2: a lease keeps its Expires when the clock steps")
-	require.Greater(s, shown.Left, mine.TTL, ruleLeft)
-
-	l := s.grant(claim("new job", 30*time.Minute))
-	s.expiresAfter(30*time.Minute, l, ruleFresh)
 }

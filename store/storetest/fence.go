@@ -16,87 +16,80 @@ const (
 	ruleOwnGrant = "rule S18: Fence succeeds only while the row is that of exactly this grant"
 )
 
-// fenceCases checks rule S18.
-func fenceCases() []testCase {
-	return []testCase{
-		{name: "the holder passes, also after a renewal", needs: fencer, run: func(s *suite) {
-			c := claim("job", long)
-			grant := s.grant(c)
-			s.moment()
-			s.holds(c, ruleScoped)
-			require.NoError(s, s.fence(grant), "rule S18: Fence succeeds for the grant that has the row")
-			s.holds(c, "rule S18: Fence does not end the lease")
-		}},
-		{name: "a holder that was replaced is refused", needs: fencer, run: func(s *suite) {
-			stale := s.grant(claim("job", s.h.Short))
-			s.expire(stale)
-			next := claim("job", long)
-			s.grant(next)
-			s.class(s.fence(stale), store.ErrLost, ruleOwnGrant)
-			require.NoError(s, s.release(next).Err, ruleDeletes)
-			s.class(s.fence(stale), store.ErrLost, ruleOwnGrant)
-		}},
-		{name: "an earlier grant of the same owner is refused", needs: fencer, run: func(s *suite) {
-			c := claim("job", long)
-			stale := s.grant(c)
-			require.NoError(s, s.release(c).Err, ruleDeletes)
-			s.moment()
-			s.grant(c)
-			s.class(s.fence(stale), store.ErrLost, ruleOwnGrant)
-		}},
-		{name: "a broken lease is refused", needs: fencer | inspector, run: func(s *suite) {
-			grant := s.grant(claim("job", long))
-			_, err := s.inspector().Break(s.Context(), grant.Name, grant.Owner)
-			require.NoError(s, err)
-			s.class(s.fence(grant), store.ErrLost, ruleOwnGrant)
-		}},
-		{name: "only an open transaction is accepted", needs: fencer, run: func(s *suite) {
-			grant, ended := s.grant(claim("job", long)), s.begin()
-			require.NoError(s, ended.Rollback())
-			for _, tx := range []any{nil, (*sql.Tx)(nil), "a text", ended} {
-				s.class(s.fencer().Fence(s.Context(), tx, grant), store.ErrInvalid, "rule S9: Fence needs an open transaction")
-			}
-		}},
-		{name: "a takeover waits for the transaction, or makes it fail", needs: fencer, run: fenceHoldsBack},
-	}
-}
-
-func fenceHoldsBack(s *suite) {
-	other := s.second()
-	grant := s.grant(claim("job", s.h.Short))
-	tx := s.begin()
-	err := s.fencer().Fence(s.Context(), tx, grant)
-	if errors.Is(err, store.ErrLost) && !s.h.Exact {
-		s.Skip("the lease has expired already, and was swept")
-	}
-	require.NoError(s, err)
-	s.expire(grant)
-
-	// The store may wait for the transaction, or give up. A cluster grants the name, and refuses the commit.
-	next, answer := claim("job", long), make(chan error, 1)
-	ctx, cancel := context.WithCancel(s.Context())
-	defer cancel()
-	go func() {
-		_, err := other.Acquire(ctx, next)
-		answer <- err
-	}()
-	select {
-	case err := <-answer:
-		if err == nil {
-			require.Error(s, tx.Commit(), ruleFenced)
-		} else {
-			require.NoError(s, tx.Commit())
+// fenceCases check rule S18.
+var fenceCases = []testCase{
+	{name: "the holder passes, also after a renewal", run: func(s *suite) {
+		c := claim("job", long)
+		grant := s.grant(c)
+		s.moment()
+		s.holds(c, ruleScoped)
+		require.NoError(s, s.fence(grant), "rule S18: Fence succeeds for the grant that has the row")
+		s.holds(c, "rule S18: Fence does not end the lease")
+	}},
+	{name: "a holder that was replaced is refused", run: func(s *suite) {
+		stale := s.lapse(claim("job", s.h.Short))
+		next := s.take("job")
+		s.class(s.fence(stale), store.ErrLost, ruleOwnGrant)
+		s.giveBack(next)
+		s.class(s.fence(stale), store.ErrLost, ruleOwnGrant)
+	}},
+	{name: "an earlier grant of the same owner is refused", run: func(s *suite) {
+		c := claim("job", long)
+		stale := s.grant(c)
+		s.giveBack(c)
+		s.moment()
+		s.grant(c)
+		s.class(s.fence(stale), store.ErrLost, ruleOwnGrant)
+	}},
+	{name: "a broken lease is refused", needs: inspector, run: func(s *suite) {
+		grant := s.grant(claim("job", long))
+		require.NoError(s, s.tryBreak(grant.Name, grant.Owner))
+		s.class(s.fence(grant), store.ErrLost, ruleOwnGrant)
+	}},
+	{name: "only an open transaction is accepted", run: func(s *suite) {
+		grant, ended := s.grant(claim("job", long)), s.begin()
+		require.NoError(s, ended.Rollback())
+		for _, tx := range []any{nil, (*sql.Tx)(nil), "a text", ended} {
+			s.class(s.fencer().Fence(s.Context(), tx, grant), store.ErrInvalid, "rule S9: Fence needs an open transaction")
 		}
-	case <-time.After(10 * s.h.Short): // a store without the fence would usually have answered
-		commit := tx.Commit()
-		if err := <-answer; err != nil {
-			require.NoError(s, commit, "only a takeover may make the transaction fail")
-			if !errors.Is(err, store.ErrHeld) {
-				s.class(err, store.ErrUnavailable, "a store that gives up the wait for a transaction is unavailable")
+	}},
+	{name: "a takeover waits for the transaction, or makes it fail", run: func(s *suite) {
+		other := s.second()
+		grant := s.grant(claim("job", s.h.Short))
+		tx := s.begin()
+		err := s.fencer().Fence(s.Context(), tx, grant)
+		if errors.Is(err, store.ErrLost) && !s.h.Exact {
+			s.Skip("the lease has expired already, and was swept")
+		}
+		require.NoError(s, err)
+		s.expire(grant)
+
+		// The store may wait for the transaction, or give up. A cluster grants the name, and refuses the commit.
+		next, answer := claim("job", long), make(chan error, 1)
+		ctx, cancel := context.WithCancel(s.Context())
+		defer cancel()
+		go func() {
+			_, err := other.Acquire(ctx, next)
+			answer <- err
+		}()
+		select {
+		case err := <-answer:
+			if err == nil {
+				require.Error(s, tx.Commit(), ruleFenced)
+			} else {
+				require.NoError(s, tx.Commit())
+			}
+		case <-time.After(10 * s.h.Short): // a store without the fence would usually have answered
+			commit := tx.Commit()
+			if err := <-answer; err != nil {
+				require.NoError(s, commit, "only a takeover may make the transaction fail")
+				if !errors.Is(err, store.ErrHeld) {
+					s.class(err, store.ErrUnavailable, "a store that gives up the wait for a transaction is unavailable")
+				}
 			}
 		}
-	}
-	s.grantBy(other, next)
+		s.grantBy(other, next)
+	}},
 }
 
 // begin returns a transaction that ends with the case at the latest.
@@ -108,9 +101,7 @@ func (s *suite) begin() *sql.Tx {
 
 func (s *suite) fencer() store.Fencer {
 	s.Helper()
-	f, ok := store.As[store.Fencer](s.st)
-	require.True(s, ok, "the store is not a store.Fencer; if this is intended, leave Harness.Begin nil")
-	return f
+	return as[store.Fencer](s, "the store is not a store.Fencer; if this is intended, leave Harness.Begin nil")
 }
 
 // fence fences a new transaction, and commits it if that succeeds.

@@ -18,21 +18,83 @@ const (
 	ruleReopened = "rule S17: Break deletes the row that a Finish left"
 )
 
-// finishCases checks rule S17.
-func finishCases() []testCase {
-	cases := []testCase{
-		{name: "the name stays closed", run: finishClosed},
-		{name: "no claim stands in line for it", run: finishLine},
-		{name: "the hold is over", run: finishOver},
-		{name: "the clock was set back", needs: steps, run: finishAfterStep},
-		{name: "only a held lease can be finished", run: finishLost},
-		{name: "the hold is validated", run: finishChecked},
-		{name: "break opens the name", needs: inspector, run: finishBroken},
-	}
-	for i := range cases {
-		cases[i].needs |= finisher
-	}
-	return cases
+// finishCases check rule S17.
+var finishCases = []testCase{
+	{name: "the name stays closed", run: func(s *suite) {
+		c := noted("job", time.Minute)
+		granted := s.grant(c)
+		s.moment()
+		for range 3 {
+			left := s.finished(c, long, ruleRepeated)
+			require.Equal(s, store.FinishedOwner(c.Owner), left.Owner, ruleFinish)
+			require.Equal(s, c.Metadata, left.Metadata, ruleFinish)
+			s.sameTime(granted.Acquired, left.Acquired, ruleFinish)
+			s.sameTime(granted.Acquired.Add(long), left.Expires, ruleFinish)
+			require.True(s, left.Renewed.After(granted.Renewed), "%s: Renewed is when the work ended", ruleFinish)
+		}
+		for _, claimant := range []store.Claim{c, claim("job", time.Minute)} {
+			held, _ := s.ask(claimant, ruleClosed)
+			require.Equal(s, store.FinishedOwner(c.Owner), held.Lease.Owner, ruleClosed)
+			require.True(s, held.Done(), ruleClosed)
+		}
+		s.lost(s.renew(c), ruleClosed)
+	}},
+	{name: "no claim stands in line for it", needs: queuer, run: func(s *suite) {
+		c := claim("job", time.Minute)
+		s.grant(c)
+		s.finished(c, long, ruleFinish)
+		for range 2 {
+			refusal, _ := s.ask(waiter(time.Minute), ruleClosed)
+			require.False(s, refusal.Next, "rule S17: no claim takes a place while it is there")
+			require.Equal(s, time.Second, refusal.Again, "rule S17: ask again when it expires, or after a second")
+		}
+	}},
+	{name: "the hold is over", run: func(s *suite) {
+		c := s.take("job")
+		s.elapse(2*time.Millisecond + s.h.Granularity)
+		deleted := s.finished(c, time.Millisecond, ruleOver)
+		require.Equal(s, c.Owner, deleted.Owner, ruleOver)
+		s.grant(claim("job", long))
+	}},
+	{name: "the clock was set back", needs: steps, run: func(s *suite) {
+		c := s.take("job")
+		s.step(-12 * time.Hour)
+		left := s.finished(c, time.Minute, ruleFinish)
+		s.expiresAfter(time.Minute, left, ruleHeldBack)
+	}},
+	{name: "only a held lease can be finished", run: func(s *suite) {
+		c := claim("job", long)
+		s.class(errorOf(s.finish(c, long)), store.ErrLost, ruleWasLost)
+		holder := s.take("job")
+		s.class(errorOf(s.finish(c, long)), store.ErrLost, ruleScoped)
+		s.holds(holder, ruleScoped)
+
+		short := claim("other job", s.h.Short)
+		s.lapse(short)
+		s.class(errorOf(s.finish(short, long)), store.ErrLost, ruleWasLost)
+		s.grant(claim("other job", long))
+	}},
+	{name: "the hold is validated", run: func(s *suite) {
+		c := s.take("job")
+		for _, hold := range []time.Duration{-1, store.MaxHold + time.Hour, time.Microsecond} {
+			s.class(errorOf(s.finish(c, hold)), store.ErrInvalid, ruleValidated)
+		}
+		s.holds(c, ruleValidated)
+	}},
+	{name: "break opens the name", needs: inspector, run: func(s *suite) {
+		c := s.take("job")
+		left := s.finished(c, long, ruleFinish)
+		require.NoError(s, s.tryBreak("job", left.Owner), ruleReopened)
+		s.grant(claim("job", long))
+	}},
+}
+
+// finished finishes a lease that is held.
+func (s *suite) finished(c store.Claim, hold time.Duration, rule string) store.Lease {
+	s.Helper()
+	l, err := s.finish(c, hold)
+	require.NoError(s, err, rule)
+	return l
 }
 
 func (s *suite) finish(c store.Claim, hold time.Duration) (store.Lease, error) {
@@ -46,96 +108,78 @@ func (s *suite) finish(c store.Claim, hold time.Duration) (store.Lease, error) {
 	return l, err
 }
 
-func finishClosed(s *suite) {
-	c := claim("job", time.Minute)
-	c.Metadata = "a note"
-	granted := s.grant(c)
-	s.moment()
-	for range 3 {
-		left, err := s.finish(c, long)
-		require.NoError(s, err, ruleRepeated)
-		require.Equal(s, store.FinishedOwner(c.Owner), left.Owner, ruleFinish)
-		require.Equal(s, c.Metadata, left.Metadata, ruleFinish)
-		s.sameTime(granted.Acquired, left.Acquired, ruleFinish)
-		s.sameTime(granted.Acquired.Add(long), left.Expires, ruleFinish)
-		require.True(s, left.Renewed.After(granted.Renewed), "%s: Renewed is when the work ended", ruleFinish)
+const (
+	ruleLongest = "a TTL and a hold may last MaxHold, which is more milliseconds than 32 bits have"
+	rulePause   = "rule S17: a claim of the finished owner itself finds its own row, and takes the claim's metadata"
+	ruleRecord  = "rule S22: a record is written and read like a lease"
+)
+
+// jobCases check what pauses and the histories of jobs rest on. A store may refuse more than 24 hours, and may know no
+// records: it then has shorter holds, or no histories.
+var jobCases = []testCase{
+	{name: "the longest TTL", run: func(s *suite) {
+		a, b := claim("a", store.MaxHold), claim("b", store.MaxHold)
+		err := s.try(a)
+		s.skipIfRefused(err)
+		require.NoError(s, err, ruleLongest)
+		for _, c := range []store.Claim{a, b} {
+			s.expiresAfter(store.MaxHold, s.grant(c), ruleLongest)
+		}
+		s.expiresAfter(store.MaxHold, s.holds(a, ruleLongest), ruleLongest)
+		for _, r := range s.renewAll([]store.Claim{a, b}) {
+			require.NoError(s, r.Err, ruleLongest)
+			s.expiresAfter(store.MaxHold, r.Lease, ruleLongest)
+		}
+	}},
+	{name: "the longest hold", needs: finisher, run: func(s *suite) {
+		c := claim("job", long)
+		granted := s.grant(c)
+		left, err := s.finish(c, store.MaxHold)
+		s.skipIfRefused(err)
+		require.NoError(s, err, ruleLongest)
+		s.sameTime(granted.Acquired.Add(store.MaxHold), left.Expires, ruleLongest)
+	}},
+	{name: "a finished row becomes a pause", needs: finisher, run: func(s *suite) {
+		c := claim("job", time.Minute)
+		s.grant(c)
+		left := s.finished(c, time.Minute, ruleFinish)
+		pause := store.Claim{Name: "job", Owner: left.Owner, TTL: long, Metadata: "[paused by storetest]"}
+		require.NoError(s, s.try(pause), rulePause)
+		row := s.refuse(claim("job", long))
+		require.Equal(s, pause.Metadata, row.Metadata, rulePause)
+		s.expiresAfter(long, row, rulePause)
+	}},
+	{name: "the longest record", run: func(s *suite) {
+		c := claim(store.Records+"job", 400*24*time.Hour)
+		c.Record = true
+		s.skipIfRefused(s.try(c))
+		s.expiresAfter(c.TTL, s.grant(c), ruleRecord)
+		s.expiresAfter(c.TTL, s.holds(c, ruleRecord), ruleRecord)
+	}},
+	{name: "records", needs: inspector, run: func(s *suite) {
+		c := claim(store.Records+"job", long)
+		c.Record = true
+		err := s.try(c)
+		s.skipIfRefused(err)
+		require.NoError(s, err, ruleRecord)
+		if len(s.list("")) > 0 {
+			s.Skip("the store lists records as locks, so clients write none unless a program asks for them")
+		}
+		s.class(s.try(claim(c.Name, long)), store.ErrInvalid, "rule S22: only a claim with Record may have such a name")
+		c.Metadata = "ended"
+		s.grant(c)
+		s.holds(c, ruleRecord)
+		row, err := s.inspector().Get(s.Context(), c.Name)
+		require.NoError(s, err, ruleRecord)
+		require.Equal(s, c.Metadata, row.Metadata, ruleRecord)
+		require.Equal(s, []string{c.Name}, names(s.list(store.Records)), ruleRecord)
+		require.NoError(s, s.release(c).Err, ruleRecord)
+	}},
+}
+
+// skipIfRefused ends a case if the store does not accept what it is about.
+func (s *suite) skipIfRefused(err error) {
+	if errors.Is(err, store.ErrInvalid) {
+		s.Skip(err)
 	}
-	for _, claimant := range []store.Claim{c, claim("job", time.Minute)} {
-		_, err := s.st.Acquire(s.Context(), claimant)
-		require.Equal(s, store.FinishedOwner(c.Owner), s.held(err, ruleClosed).Owner, ruleClosed)
-		held, _ := errors.AsType[*store.HeldError](err)
-		require.True(s, held.Done(), ruleClosed)
-	}
-	s.lost(s.renew(c), ruleClosed)
-}
-
-func finishLine(s *suite) {
-	if q, ok := store.As[store.Queuer](s.st); !ok || !q.Queues() {
-		s.Skip("the store is not a store.Queuer")
-	}
-	c := claim("job", time.Minute)
-	s.grant(c)
-	_, err := s.finish(c, long)
-	require.NoError(s, err, ruleFinish)
-	for range 2 {
-		refusal, _ := s.ask(waiter(time.Minute), ruleClosed)
-		require.False(s, refusal.Next, "rule S17: no claim takes a place while it is there")
-		require.Equal(s, time.Second, refusal.Again, "rule S17: ask again when it expires, or after a second")
-	}
-}
-
-func finishOver(s *suite) {
-	c := claim("job", long)
-	s.grant(c)
-	s.elapse(2*time.Millisecond + s.h.Granularity)
-	deleted, err := s.finish(c, time.Millisecond)
-	require.NoError(s, err, ruleOver)
-	require.Equal(s, c.Owner, deleted.Owner, ruleOver)
-	s.grant(claim("job", long))
-}
-
-func finishAfterStep(s *suite) {
-	c := claim("job", long)
-	s.grant(c)
-	s.step(-12 * time.Hour)
-	left, err := s.finish(c, time.Minute)
-	require.NoError(s, err, ruleFinish)
-	s.expiresAfter(time.Minute, left, ruleHeldBack)
-}
-
-func finishLost(s *suite) {
-	c := claim("job", long)
-	_, err := s.finish(c, long)
-	s.class(err, store.ErrLost, ruleWasLost)
-	holder := claim("job", long)
-	s.grant(holder)
-	_, err = s.finish(c, long)
-	s.class(err, store.ErrLost, ruleScoped)
-	s.holds(holder, ruleScoped)
-
-	short := claim("other job", s.h.Short)
-	s.expire(s.grant(short))
-	_, err = s.finish(short, long)
-	s.class(err, store.ErrLost, ruleWasLost)
-	s.grant(claim("other job", long))
-}
-
-func finishChecked(s *suite) {
-	c := claim("job", long)
-	s.grant(c)
-	for _, hold := range []time.Duration{-1, store.MaxHold + time.Hour, time.Microsecond} {
-		_, err := s.finish(c, hold)
-		s.class(err, store.ErrInvalid, ruleValidated)
-	}
-	s.holds(c, ruleValidated)
-}
-
-func finishBroken(s *suite) {
-	c := claim("job", long)
-	s.grant(c)
-	left, err := s.finish(c, long)
-	require.NoError(s, err, ruleFinish)
-	_, err = s.inspector().Break(s.Context(), "job", left.Owner)
-	require.NoError(s, err, ruleReopened)
-	s.grant(claim("job", long))
 }

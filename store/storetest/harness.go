@@ -107,29 +107,31 @@ func Run(t *testing.T, h Harness) {
 	for _, family := range []struct {
 		name  string
 		cases []testCase
+		needs needs // in each case
 	}{
-		{"acquire", acquireCases()},
-		{"expiry", expiryCases()},
-		{"renew", renewCases()},
-		{"release", releaseCases()},
-		{"tokens", tokenCases()},
-		{"batches", batchCases()},
-		{"validation", validationCases()},
-		{"names", nameCases()},
-		{"metadata", metadataCases()},
-		{"inspector", inspectorCases()},
-		{"concurrency", concurrencyCases()},
-		{"waiting", waitingCases()},
-		{"finish", finishCases()},
-		{"jobs", jobCases()},
-		{"listen", listenCases()},
-		{"survey", surveyCases()},
-		{"passing on", passCases()},
-		{"fence", fenceCases()},
-		{"locked row", lockedCases()},
+		{name: "acquire", cases: acquireCases},
+		{name: "expiry", cases: expiryCases},
+		{name: "renew", cases: renewCases},
+		{name: "release", cases: releaseCases},
+		{name: "tokens", cases: tokenCases},
+		{name: "batches", cases: batchCases},
+		{name: "validation", cases: validationCases},
+		{name: "names", cases: nameCases},
+		{name: "metadata", cases: metadataCases},
+		{name: "inspector", cases: inspectorCases, needs: inspector},
+		{name: "concurrency", cases: concurrencyCases},
+		{name: "waiting", cases: waitingCases, needs: queuer},
+		{name: "finish", cases: finishCases, needs: finisher},
+		{name: "jobs", cases: jobCases},
+		{name: "listen", cases: listenCases},
+		{name: "survey", cases: surveyCases, needs: surveyor},
+		{name: "passing on", cases: passCases, needs: passer},
+		{name: "fence", cases: fenceCases, needs: fencer},
+		{name: "locked row", cases: lockedCases, needs: rowLocks},
 	} {
 		t.Run(family.name, func(t *testing.T) {
 			for _, c := range family.cases {
+				c.needs |= family.needs
 				t.Run(c.name, func(t *testing.T) { c.runIn(t, h) })
 			}
 		})
@@ -161,38 +163,31 @@ type testCase struct {
 }
 
 func (c testCase) runIn(t *testing.T, h Harness) {
-	switch {
-	case c.needs&inspector != 0 && h.NoInspector:
-		t.Skip("Harness.NoInspector")
-	case c.needs&steps != 0 && h.StepClock == nil:
-		t.Skip("no Harness.StepClock")
-	case c.needs&exact != 0 && !h.Exact:
-		t.Skip("not Harness.Exact")
-	case c.needs&notifier != 0 && h.Deaf:
-		t.Skip("Harness.Deaf")
-	case c.needs&surveyor != 0 && !h.Surveys:
-		t.Skip("not Harness.Surveys")
-	case c.needs&fencer != 0 && h.Begin == nil:
-		t.Skip("no Harness.Begin")
-	case c.needs&rowLocks != 0 && h.LockRow == nil:
-		t.Skip("no Harness.LockRow")
-	case c.needs&exactNames != 0 && h.CoarseNames:
-		t.Skip("Harness.CoarseNames")
-	}
+	c.skipIf(t, inspector, h.NoInspector, "Harness.NoInspector")
+	c.skipIf(t, steps, h.StepClock == nil, "no Harness.StepClock")
+	c.skipIf(t, exact, !h.Exact, "not Harness.Exact")
+	c.skipIf(t, notifier, h.Deaf, "Harness.Deaf")
+	c.skipIf(t, surveyor, !h.Surveys, "not Harness.Surveys")
+	c.skipIf(t, fencer, h.Begin == nil, "no Harness.Begin")
+	c.skipIf(t, rowLocks, h.LockRow == nil, "no Harness.LockRow")
+	c.skipIf(t, exactNames, h.CoarseNames, "Harness.CoarseNames")
 	h.Exec(t, func(t *testing.T) {
 		st := h.Open(t)
-		if q, ok := store.As[store.Queuer](st); c.needs&queuer != 0 && (!ok || !q.Queues()) {
-			t.Skip("the store is not a store.Queuer")
-		}
-		if _, ok := store.As[store.Finisher](st); c.needs&finisher != 0 && !ok {
-			t.Skip("the store is not a store.Finisher")
-		}
-		if _, ok := store.As[store.Notifier](st); c.needs&notifier != 0 && !ok {
-			t.Skip("the store is not a store.Notifier")
-		}
-		if p, ok := st.(store.Passer); c.needs&passer != 0 && (!ok || !p.Passes(st)) {
-			t.Skip("the store is not a store.Passer")
-		}
+		q, ok := store.As[store.Queuer](st)
+		c.skipIf(t, queuer, !ok || !q.Queues(), "the store is not a store.Queuer")
+		_, ok = store.As[store.Finisher](st)
+		c.skipIf(t, finisher, !ok, "the store is not a store.Finisher")
+		_, ok = store.As[store.Notifier](st)
+		c.skipIf(t, notifier, !ok, "the store is not a store.Notifier")
+		p, ok := st.(store.Passer)
+		c.skipIf(t, passer, !ok || !p.Passes(st), "the store is not a store.Passer")
 		c.run(&suite{T: t, h: h, st: st})
 	})
+}
+
+// skipIf skips a case that needs an ability which is missing.
+func (c testCase) skipIf(t *testing.T, ability needs, missing bool, reason string) {
+	if c.needs&ability != 0 && missing {
+		t.Skip(reason)
+	}
 }

@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/stretchr/testify/require"
@@ -10,28 +11,57 @@ import (
 
 const ruleNameExact = "rule S4: names are compared exactly, byte by byte"
 
-// nameCases checks rule S4 for names, and which names are allowed.
-func nameCases() []testCase {
-	return []testCase{
-		{name: "upper and lower case", run: nameCase},
-		{name: "names that a collation calls equal", needs: exactNames, run: func(s *suite) { s.apart(alike()) }},
-		{name: "a name that carries SQL", run: nameSQL},
-		{name: "the longest names", run: nameLongest},
-		{name: "the longest owner", run: ownerLongest},
-	}
-}
-
-func nameCase(s *suite) {
-	if !s.h.CoarseNames {
-		s.apart([]string{"Invoice-Batch", "invoice-batch", "INVOICE-BATCH", "FILE", "file", "fıle", "fİle"})
-		return
-	}
-	first := claim("Invoice-Batch", long)
-	l := s.grant(first)
-	shown := s.refuse(claim("invoice-batch", long))
-	s.sameRow(l, shown, "rule S4: names that the collation calls equal exclude each other, and a refusal shows the stored spelling")
-	require.NoError(s, s.release(first).Err, ruleDeletes)
-	s.grant(claim("invoice-batch", long))
+// nameCases check rule S4 for names, and which names are allowed.
+var nameCases = []testCase{
+	{name: "upper and lower case", run: func(s *suite) {
+		if !s.h.CoarseNames {
+			s.apart([]string{"Invoice-Batch", "invoice-batch", "INVOICE-BATCH", "FILE", "file", "fıle", "fİle"})
+			return
+		}
+		first := claim("Invoice-Batch", long)
+		l := s.grant(first)
+		shown := s.refuse(claim("invoice-batch", long))
+		s.sameRow(l, shown, "rule S4: names that the collation calls equal exclude each other, and a refusal shows the stored spelling")
+		s.giveBack(first)
+		s.grant(claim("invoice-batch", long))
+	}},
+	{name: "names that a collation calls equal", needs: exactNames, run: func(s *suite) { s.apart(alike()) }},
+	{name: "a name that carries SQL", run: func(s *suite) {
+		const rule = "a name is data, never SQL or a pattern"
+		others := s.takeAll("job a", "job b", "job c", "job d", "job e", "job f", "job g", "job h", "job i", "job j")
+		for _, name := range []string{
+			`x'; DELETE FROM lease.Leases;--`, `x"; DROP TABLE leases;--`, `' OR '1'='1`, "%", "_", "[a-z]", "job%", "job _",
+			"job [a-j]", `\`, "@n", "?1", "$1", ":name", "]", "NULL", "{{.}}",
+		} {
+			c := claim(name, long)
+			require.Equal(s, name, s.grant(c).Name, rule)
+			require.Equal(s, name, s.refuse(claim(name, long)).Name, rule)
+			if !s.h.NoInspector {
+				require.Equal(s, c.Owner, s.liveRow(name).Owner, rule)
+				require.Len(s, s.list(""), len(others)+1, rule)
+			}
+			s.holds(c, rule)
+			require.NoError(s, s.release(c).Err, rule)
+		}
+		for _, r := range s.renewAll(others) {
+			require.NoError(s, r.Err, rule)
+		}
+	}},
+	{name: "the longest names", run: func(s *suite) {
+		s.apart([]string{
+			strings.Repeat("a", 200), strings.Repeat("a", 199), strings.Repeat("a", 199) + "b", "b" + strings.Repeat("a", 199),
+			strings.Repeat("ñ", 200), strings.Repeat("日", 200), strings.Repeat("🔒", 100), strings.Repeat("🔒", 99) + "ab",
+		})
+	}},
+	{name: "the longest owner", run: func(s *suite) {
+		for _, owner := range []string{strings.Repeat("o", 128), strings.Repeat("日", 128), strings.Repeat("🔒", 64), `o'; DROP TABLE "leases";--`, "%"} {
+			c := store.Claim{Name: "job", Owner: owner, TTL: long}
+			require.Equal(s, owner, s.grant(c).Owner, ruleOwnerExact)
+			require.Equal(s, owner, s.refuse(claim("job", long)).Owner, ruleOwnerExact)
+			s.holds(c, ruleOwnerExact)
+			require.NoError(s, s.release(c).Err, ruleOwnerExact)
+		}
+	}},
 }
 
 // alike returns names that are equal in some collation: they differ in accents, width, kana, sharp s, normal form, or
@@ -68,45 +98,29 @@ func (s *suite) apart(names []string) {
 	}
 }
 
-func nameSQL(s *suite) {
-	const rule = "a name is data, never SQL or a pattern"
-	others := make([]store.Claim, 10)
-	for i := range others {
-		others[i] = claim("job "+string(rune('a'+i)), long)
-		s.grant(others[i])
-	}
-	for _, name := range []string{
-		`x'; DELETE FROM lease.Leases;--`, `x"; DROP TABLE leases;--`, `' OR '1'='1`, "%", "_", "[a-z]", "job%", "job _",
-		"job [a-j]", `\`, "@n", "?1", "$1", ":name", "]", "NULL", "{{.}}",
-	} {
-		c := claim(name, long)
-		require.Equal(s, name, s.grant(c).Name, rule)
-		require.Equal(s, name, s.refuse(claim(name, long)).Name, rule)
-		if !s.h.NoInspector {
-			require.Equal(s, c.Owner, s.liveRow(name).Owner, rule)
-			require.Len(s, s.list(""), len(others)+1, rule)
+// metadataCases check rule S13.
+var metadataCases = []testCase{
+	{name: "returned as it was given", run: func(s *suite) {
+		for i, note := range []string{
+			"", " ", "NULL", " blanks around ", "a note\r\n\ton two lines\n", "a\x00b", `{"k":"it's; DROP TABLE x--"}`,
+			`"quotes" 'and' ` + "`ticks` %s %n ? @p1 $1", "日本 ñ é e\u0301 \u00ad\u200b\ufeff", "\ufeff", "🔒👩‍👩‍👧‍👦",
+			strings.Repeat("a", 1024), strings.Repeat("ñ", 1024), strings.Repeat("日", 1024),
+			strings.Repeat("🔒", 512), strings.Repeat("🔒", 511) + "ab",
+		} {
+			if s.h.NoNUL && strings.Contains(note, "\x00") {
+				continue
+			}
+			rule := fmt.Sprintf("rule S13: metadata is returned as it was given: %.40q", note)
+			c := claim(fmt.Sprintf("job %d", i), long)
+			c.Metadata = note
+			require.Equal(s, note, s.grant(c).Metadata, rule)
+			require.Equal(s, note, s.refuse(claim(c.Name, long)).Metadata, rule)
+			require.Equal(s, note, s.holds(c, rule).Metadata, rule)
+			require.Equal(s, note, s.lost(s.renew(claim(c.Name, long)), rule).Metadata, rule)
+			if !s.h.NoInspector {
+				require.Equal(s, note, s.liveRow(c.Name).Metadata, rule)
+			}
+			require.NoError(s, s.release(c).Err, rule)
 		}
-		s.holds(c, rule)
-		require.NoError(s, s.release(c).Err, rule)
-	}
-	for _, r := range s.renewAll(others) {
-		require.NoError(s, r.Err, rule)
-	}
-}
-
-func nameLongest(s *suite) {
-	s.apart([]string{
-		strings.Repeat("a", 200), strings.Repeat("a", 199), strings.Repeat("a", 199) + "b", "b" + strings.Repeat("a", 199),
-		strings.Repeat("ñ", 200), strings.Repeat("日", 200), strings.Repeat("🔒", 100), strings.Repeat("🔒", 99) + "ab",
-	})
-}
-
-func ownerLongest(s *suite) {
-	for _, owner := range []string{strings.Repeat("o", 128), strings.Repeat("日", 128), strings.Repeat("🔒", 64), `o'; DROP TABLE "leases";--`, "%"} {
-		c := store.Claim{Name: "job", Owner: owner, TTL: long}
-		require.Equal(s, owner, s.grant(c).Owner, ruleOwnerExact)
-		require.Equal(s, owner, s.refuse(claim("job", long)).Owner, ruleOwnerExact)
-		s.holds(c, ruleOwnerExact)
-		require.NoError(s, s.release(c).Err, ruleOwnerExact)
-	}
+	}},
 }

@@ -13,112 +13,96 @@ const (
 	ruleRenewOnly  = "rule S5: Renew changes Renewed and Expires, nothing else"
 	ruleNoRow      = "rule S5: Renew never creates a row"
 	ruleNoRevival  = "rule S5: Renew never revives an expired lease"
-	ruleShowsRow   = "a lost renewal shows the row now under that name, or the zero Lease if there is none"
+	ruleShowsRow   = "a lost renewal or release shows the row now under that name, or the zero Lease if there is none"
 	ruleOwnerExact = "rule S4: owners are compared exactly, byte by byte"
 )
 
-// renewCases checks rule S5, and S4 for renewals.
-func renewCases() []testCase {
-	return []testCase{
-		{name: "a live lease is extended", run: renewLive},
-		{name: "again and again", run: renewOften},
-		{name: "no row", run: renewMissing},
-		{name: "an expired lease is not revived", run: renewExpired},
-		{name: "another owner's row", run: renewForeign},
-		{name: "taken over", run: renewTaken},
-		{name: "released", run: renewReleased},
-		{name: "almost the same owner", run: renewAlmostOwner},
-	}
-}
-
-func renewLive(s *suite) {
-	c := claim("job", long)
-	c.Metadata = "a note"
-	old := s.grant(c)
-	s.moment()
-
-	c.TTL += time.Minute
-	c.Metadata = "not for renewals"
-	l := s.holds(c, "rule S5: Renew extends a live lease of its owner")
-	require.True(s, l.Renewed.After(old.Renewed), "rule S5: Renew changes Renewed")
-	s.expiresAfter(c.TTL, l, "rule S3: the new Expires is now+TTL if that is later")
-
-	want := old
-	want.Renewed, want.Expires = l.Renewed, l.Expires
-	s.sameRow(want, l, ruleRenewOnly)
-	s.sameRow(want, s.refuse(claim("job", long)), ruleRenewOnly)
-}
-
-func renewOften(s *suite) {
-	c := claim("job", long)
-	last := s.grant(c)
-	for range s.h.Rounds {
+// renewCases check rule S5, and S4 for renewals.
+var renewCases = []testCase{
+	{name: "a live lease is extended", run: func(s *suite) {
+		c := noted("job", long)
+		old := s.grant(c)
 		s.moment()
+
+		c.TTL += time.Minute
+		c.Metadata = "not for renewals"
 		l := s.holds(c, "rule S5: Renew extends a live lease of its owner")
-		require.True(s, l.Expires.After(last.Expires), "rule S3: the new Expires is now+TTL if that is later")
-		s.refuse(claim("job", long))
-		last = l
-	}
-}
+		require.True(s, l.Renewed.After(old.Renewed), "rule S5: Renew changes Renewed")
+		s.expiresAfter(c.TTL, l, "rule S3: the new Expires is now+TTL if that is later")
 
-func renewMissing(s *suite) {
-	c := claim("job", long)
-	require.Equal(s, store.Lease{}, s.lost(s.renew(c), ruleNoRow), ruleShowsRow)
-	s.grant(claim("job", long)) // refused if a row was created
-}
-
-func renewExpired(s *suite) {
-	c := claim("job", s.h.Short)
-	c.Metadata = "a note"
-	old := s.grant(c)
-	s.expire(old)
-
-	c.TTL = long
-	for range 2 {
-		if shown := s.lost(s.renew(c), ruleNoRevival); shown.Owner != "" { // otherwise the store has swept it
-			s.sameRow(old, shown, ruleNoRevival)
-			require.Zero(s, shown.Left, "Left is zero for an expired lease")
+		want := old
+		want.Renewed, want.Expires = l.Renewed, l.Expires
+		s.sameRow(want, l, ruleRenewOnly)
+		s.sameRow(want, s.refuse(claim("job", long)), ruleRenewOnly)
+	}},
+	{name: "again and again", run: func(s *suite) {
+		c := claim("job", long)
+		last := s.grant(c)
+		for range s.h.Rounds {
+			s.moment()
+			l := s.holds(c, "rule S5: Renew extends a live lease of its owner")
+			require.True(s, l.Expires.After(last.Expires), "rule S3: the new Expires is now+TTL if that is later")
+			s.refuse(claim("job", long))
+			last = l
 		}
-		if !s.h.NoInspector {
-			if row, found := s.row("job"); found {
-				s.sameRow(old, row, ruleNoRevival)
+	}},
+	{name: "no row", run: func(s *suite) {
+		c := claim("job", long)
+		require.Zero(s, s.lost(s.renew(c), ruleNoRow), ruleShowsRow)
+		s.grant(claim("job", long)) // refused if a row was created
+	}},
+	{name: "an expired lease is not revived", run: func(s *suite) {
+		c := noted("job", s.h.Short)
+		old := s.lapse(c)
+
+		c.TTL = long
+		for range 2 {
+			if shown := s.lost(s.renew(c), ruleNoRevival); shown.Owner != "" { // otherwise the store has swept it
+				s.sameRow(old, shown, ruleNoRevival)
+				require.Zero(s, shown.Left, "Left is zero for an expired lease")
+			}
+			if !s.h.NoInspector {
+				if row, found := s.row("job"); found {
+					s.sameRow(old, row, ruleNoRevival)
+				}
 			}
 		}
-	}
-	s.grant(claim("job", long))
+		s.grant(claim("job", long))
+	}},
+	{name: "another owner's row", run: func(s *suite) { foreignRow(s, s.renew) }},
+	{name: "taken over", run: func(s *suite) { takenOver(s, s.renew) }},
+	{name: "released", run: func(s *suite) {
+		c := s.take("job")
+		s.giveBack(c)
+		require.Zero(s, s.lost(s.renew(c), ruleNoRow), ruleShowsRow)
+		s.grant(claim("job", long))
+	}},
+	{name: "almost the same owner", run: func(s *suite) { almostOwner(s, s.renew) }},
 }
 
-func renewForeign(s *suite) {
+// foreignRow, takenOver and almostOwner send a renewal or a release for an owner that does not have the row.
+func foreignRow(s *suite, send func(store.Claim) store.Result) {
 	holder, stranger := claim("job", long), claim("job", 2*long)
 	l := s.grant(holder)
-	s.sameRow(l, s.lost(s.renew(stranger), ruleScoped), ruleShowsRow)
+	s.sameRow(l, s.lost(send(stranger), ruleScoped), ruleShowsRow)
 	s.sameRow(l, s.refuse(stranger), ruleScoped)
+	s.holds(holder, ruleScoped)
 }
 
-func renewTaken(s *suite) {
+func takenOver(s *suite, send func(store.Claim) store.Result) {
 	first, second := claim("job", s.h.Short), claim("job", long)
-	s.expire(s.grant(first))
+	s.lapse(first)
 	l := s.grant(second)
-	s.sameRow(l, s.lost(s.renew(first), ruleScoped), ruleShowsRow)
+	s.sameRow(l, s.lost(send(first), ruleScoped), ruleShowsRow)
 	s.sameRow(l, s.refuse(first), ruleScoped)
 	s.holds(second, ruleScoped)
 }
 
-func renewReleased(s *suite) {
-	c := claim("job", long)
-	s.grant(c)
-	require.NoError(s, s.release(c).Err, "rule S6: Release deletes")
-	require.Equal(s, store.Lease{}, s.lost(s.renew(c), ruleNoRow), ruleShowsRow)
-	s.grant(claim("job", long))
-}
-
-func renewAlmostOwner(s *suite) {
-	c := claim("job", long)
-	s.grant(c)
+func almostOwner(s *suite, send func(store.Claim) store.Result) {
+	c := s.take("job")
 	for _, owner := range almost(c.Owner) {
-		other := c
-		other.Owner = owner
-		s.lost(s.renew(other), ruleOwnerExact)
+		other := store.Claim{Name: c.Name, Owner: owner, TTL: long}
+		s.lost(send(other), ruleOwnerExact)
 		s.refuse(other)
 	}
 	s.holds(c, ruleOwnerExact)
@@ -136,4 +120,51 @@ func almost(s string) []string {
 		strings.Replace(s, "storetest", "ｓtoretest", 1), // another width
 		strings.Replace(s, "storetest", "stóretest", 1), // an accent
 	}
+}
+
+const (
+	ruleDeletes = "rule S6: Release deletes"
+	ruleWasLost = "rule S6: Release reports a row that had already expired, or did not exist, as lost"
+)
+
+// releaseCases check rule S6, and S4 for releases.
+var releaseCases = []testCase{
+	{name: "a live lease", run: func(s *suite) {
+		c := s.take("job")
+		s.giveBack(c)
+		if !s.h.NoInspector {
+			_, found := s.row("job")
+			require.False(s, found, ruleDeletes)
+		}
+		s.grant(claim("job", long))
+	}},
+	{name: "twice", run: func(s *suite) {
+		c := claim("job", long)
+		require.Zero(s, s.lost(s.release(c), ruleWasLost), "there is no row to show")
+		s.grant(c)
+		s.giveBack(c)
+		require.Zero(s, s.lost(s.release(c), ruleWasLost), "there is no row to show")
+	}},
+	{name: "only name and owner count", run: func(s *suite) {
+		c := s.take("job")
+		c.TTL = 0
+		c.Metadata = strings.Repeat("x", 5000)
+		require.NoError(s, s.release(c).Err, "only name and owner of a claim count for Release")
+	}},
+	{name: "an expired lease", run: func(s *suite) {
+		c := claim("job", s.h.Short)
+		old := s.lapse(c)
+		if shown := s.lost(s.release(c), ruleWasLost); shown.Owner != "" { // otherwise the store has swept it
+			s.sameRow(old, shown, "the answer shows the row that was deleted")
+			require.Zero(s, shown.Left, "Left is zero for an expired lease")
+		}
+		if !s.h.NoInspector {
+			_, found := s.row("job")
+			require.False(s, found, "rule S6: Release deletes, also what has expired")
+		}
+		require.Zero(s, s.lost(s.release(c), ruleWasLost), "there is no row to show")
+	}},
+	{name: "another owner's row", run: func(s *suite) { foreignRow(s, s.release) }},
+	{name: "taken over", run: func(s *suite) { takenOver(s, s.release) }},
+	{name: "almost the same owner", run: func(s *suite) { almostOwner(s, s.release) }},
 }

@@ -42,6 +42,13 @@ func claim(name string, ttl time.Duration) store.Claim {
 	return store.Claim{Name: name, Owner: store.NewOwner("storetest"), TTL: ttl}
 }
 
+// noted returns a claim with metadata.
+func noted(name string, ttl time.Duration) store.Claim {
+	c := claim(name, ttl)
+	c.Metadata = "a note"
+	return c
+}
+
 // acquire is st.Acquire with the token in Token, in whichever field the store has put it.
 func acquire(ctx context.Context, st store.Store, c store.Claim) (store.Lease, error) {
 	lease, err := st.Acquire(ctx, c)
@@ -63,6 +70,46 @@ func (s *suite) grantBy(st store.Store, c store.Claim) store.Lease {
 	require.Equal(s, c.Owner, lease.Owner, "the lease of a grant is the row that was written")
 	return lease
 }
+
+// take lets a new owner hold a name for the rest of the case, and returns its claim.
+func (s *suite) take(name string) store.Claim {
+	s.Helper()
+	return s.takeAll(name)[0]
+}
+
+func (s *suite) takeAll(names ...string) (claims []store.Claim) {
+	s.Helper()
+	for i, name := range names {
+		claims = append(claims, claim(name, long))
+		s.grant(claims[i])
+	}
+	return claims
+}
+
+// lapse sends a claim that must be granted, and waits until its lease has expired.
+func (s *suite) lapse(c store.Claim) store.Lease {
+	s.Helper()
+	lease := s.grant(c)
+	s.expire(lease)
+	return lease
+}
+
+// giveBack releases a live lease.
+func (s *suite) giveBack(c store.Claim) {
+	s.Helper()
+	require.NoError(s, s.release(c).Err, ruleDeletes)
+}
+
+// try, tryGet and tryBreak return only the error of a call.
+func (s *suite) try(c store.Claim) error { return errorOf(s.st.Acquire(s.Context(), c)) }
+
+func (s *suite) tryGet(name string) error { return errorOf(s.inspector().Get(s.Context(), name)) }
+
+func (s *suite) tryBreak(name, owner string) error {
+	return errorOf(s.inspector().Break(s.Context(), name, owner))
+}
+
+func errorOf[T any](_ T, err error) error { return err }
 
 func (s *suite) refuse(c store.Claim) store.Lease {
 	s.Helper()
@@ -98,10 +145,7 @@ func (s *suite) renew(c store.Claim) store.Result {
 
 func (s *suite) renewAll(claims []store.Claim) []store.Result {
 	s.Helper()
-	sent := slices.Clone(claims)
-	results, err := s.st.Renew(s.Context(), sent)
-	s.batch(claims, sent, results, err)
-	return results
+	return s.batch(s.st.Renew, claims)
 }
 
 // release sends a batch with one claim.
@@ -112,16 +156,15 @@ func (s *suite) release(c store.Claim) store.Result {
 
 func (s *suite) releaseAll(claims []store.Claim) []store.Result {
 	s.Helper()
-	sent := slices.Clone(claims)
-	results, err := s.st.Release(s.Context(), sent)
-	s.batch(claims, sent, results, err)
-	return results
+	return s.batch(s.st.Release, claims)
 }
 
-// batch checks what must be true for every answered batch.
-func (s *suite) batch(claims, sent []store.Claim, results []store.Result, err error) {
+// batch sends claims, and checks what must be true for every answered batch.
+func (s *suite) batch(send func(context.Context, []store.Claim) ([]store.Result, error), claims []store.Claim) []store.Result {
 	s.Helper()
-	require.NoError(s, err, "rule S8: the failure of one claim does not affect the answers to the others")
+	sent := slices.Clone(claims)
+	results, err := send(s.Context(), sent)
+	require.NoError(s, err, ruleOneFailure)
 	require.Len(s, results, len(claims), ruleAnswers)
 	require.Equal(s, claims, sent, ruleReadOnly)
 	for _, r := range results {
@@ -130,6 +173,7 @@ func (s *suite) batch(claims, sent []store.Claim, results []store.Result, err er
 		}
 		s.plausible(r.Lease)
 	}
+	return results
 }
 
 // holds checks that the claim's owner has a live lease, by renewing it.
@@ -217,7 +261,7 @@ func (s *suite) expire(leases ...store.Lease) {
 	if !s.h.Exact {
 		left += s.h.Slack
 	}
-	s.h.Elapse(s.T, s.st, left)
+	s.elapse(left)
 }
 
 // elapse waits until d has passed on the store's clock.
@@ -239,12 +283,18 @@ func (s *suite) second() store.Store {
 
 func (s *suite) clients() [2]store.Store { return [2]store.Store{s.st, s.second()} }
 
+// as returns an ability that the harness has promised.
+func as[T any](s *suite, otherwise string) T {
+	s.Helper()
+	ability, ok := store.As[T](s.st)
+	require.True(s, ok, otherwise)
+	return ability
+}
+
 // inspector may only be called by cases that need it.
 func (s *suite) inspector() store.Inspector {
 	s.Helper()
-	in, ok := store.As[store.Inspector](s.st)
-	require.True(s, ok, "the store is not a store.Inspector; if this is intended, set Harness.NoInspector")
-	return in
+	return as[store.Inspector](s, "the store is not a store.Inspector; if this is intended, set Harness.NoInspector")
 }
 
 // row returns the row of a name. An expired row may be missing, because a store may sweep at any time.

@@ -17,29 +17,81 @@ const (
 	ruleLeftBehind = "rule S15: a place that a grant has left behind keeps nobody waiting"
 )
 
-// surveyCases checks rule S20. The cases about places that are left behind are here because they need lines.
-func surveyCases() []testCase {
-	cases := []testCase{
-		{name: "free, held and expired names", run: surveyRows},
-		{name: "names come back as they were given", run: surveySpelling},
-		{name: "invalid names", run: surveyInvalid},
-		{name: "a reserved name is not free", needs: queuer | exact, run: surveyReserved},
-		{name: "a place and the clock set back", needs: queuer | steps, run: surveyStep},
-		{name: "names share a line", needs: queuer | exact, run: surveyLine},
-		{name: "a waiting claim takes the holder's place", needs: queuer, run: leftBehindTaken},
-		{name: "a release deletes the holder's place", needs: queuer, run: leftBehindReleased},
-	}
-	for i := range cases {
-		cases[i].needs |= surveyor
-	}
-	return cases
+// surveyCases check rule S20. The cases about places that are left behind are here because they need lines.
+var surveyCases = []testCase{
+	{name: "free, held and expired names", run: func(s *suite) {
+		require.Zero(s, s.survey(), ruleFree)
+		require.Equal(s, store.Survey{Free: []string{"free"}}, s.survey("free"), ruleFree)
+
+		s.grant(claim("expires first", long/2))
+		s.grant(claim("held", 2*long))
+		s.moment()
+		last := claim("acquired last", long)
+		last.Metadata = "note"
+		latest := s.grant(last)
+		s.moment()
+		s.grant(claim("not asked for", long/4))
+		s.lapse(claim("expired", s.h.Short))
+
+		found := s.survey("held", "free", "acquired last", "expired", "expires first")
+		require.ElementsMatch(s, []string{"free", "expired"}, found.Free, ruleFree)
+		s.sameRow(latest, found.Latest, ruleLatest)
+		require.InDelta(s, long/2, found.Left, float64(long/8), ruleLatest)
+	}},
+	{name: "names come back as they were given", run: func(s *suite) {
+		names := []string{`a "b" \c`, "NULL", "{a,b}", "it's <%_>", "Größe 锁", strings.Repeat("x", 200)}
+		require.ElementsMatch(s, names, s.survey(names...).Free, ruleFree)
+		s.takeAll(names...)
+		require.Empty(s, s.survey(names...).Free, ruleFree)
+		if s.h.CoarseNames {
+			require.Empty(s, s.survey("null").Free, ruleFree)
+		}
+	}},
+	{name: "invalid names", run: func(s *suite) {
+		for _, names := range [][]string{{"job", ""}, {store.Place("job")}, slices.Repeat([]string{"job"}, store.MaxSurvey+1)} {
+			_, err := s.surveyor().Survey(s.Context(), names)
+			s.class(err, store.ErrInvalid, ruleValidated)
+		}
+	}},
+	{name: "a reserved name is not free", needs: queuer | exact, run: func(s *suite) {
+		for _, name := range []string{"job", strings.Repeat("x", 200)} { // the place of a long name is a hash
+			next := waiter(time.Minute)
+			next.Name = name
+			s.reserve(next)
+			require.Equal(s, store.Survey{Free: []string{"free"}}, s.survey(name, "free"), ruleFree)
+			s.elapse(store.PlaceTTL)
+			require.Equal(s, []string{name}, s.survey(name).Free, ruleFree)
+		}
+	}},
+	{name: "a place and the clock set back", needs: queuer | steps, run: func(s *suite) {
+		s.reserve(waiter(time.Minute))
+		s.step(-10 * time.Minute)
+		require.Equal(s, []string{"job"}, s.survey("job").Free, ruleFreeName)
+	}},
+	{name: "names share a line", needs: queuer | exact, run: func(s *suite) {
+		next, other := waiter(time.Minute), claim("other", long)
+		next.Line, other.Line = "jobs", "jobs"
+		s.reserve(next)
+		refusal, _ := s.ask(other, ruleLine)
+		require.True(s, refusal.Reserved, ruleLine)
+		require.Equal(s, next.Owner, refusal.Lease.Owner, ruleLine)
+		require.Equal(s, []string{"job"}, s.survey("job").Free, "%s, and do not take that of their name", ruleLine)
+		s.grant(next)
+		require.NoError(s, s.try(other), ruleGivenUp)
+	}},
+	{name: "a waiting claim takes the holder's place", needs: queuer, run: func(s *suite) {
+		s.leaveBehind()
+		s.next(waiter(0), ruleLeftBehind)
+	}},
+	{name: "a release deletes the holder's place", needs: queuer, run: func(s *suite) {
+		s.giveBack(s.leaveBehind())
+		require.NoError(s, s.try(claim("job", long)), ruleLeftBehind)
+	}},
 }
 
 func (s *suite) surveyor() store.Surveyor {
 	s.Helper()
-	surveyor, ok := store.As[store.Surveyor](s.st)
-	require.True(s, ok, "Harness.Surveys is set, but the store is not a store.Surveyor")
-	return surveyor
+	return as[store.Surveyor](s, "Harness.Surveys is set, but the store is not a store.Surveyor")
 }
 
 func (s *suite) survey(names ...string) store.Survey {
@@ -52,75 +104,6 @@ func (s *suite) survey(names ...string) store.Survey {
 	return found
 }
 
-func surveyRows(s *suite) {
-	require.Zero(s, s.survey(), ruleFree)
-	require.Equal(s, store.Survey{Free: []string{"free"}}, s.survey("free"), ruleFree)
-
-	s.grant(claim("expires first", long/2))
-	s.grant(claim("held", 2*long))
-	s.moment()
-	last := claim("acquired last", long)
-	last.Metadata = "note"
-	latest := s.grant(last)
-	s.moment()
-	s.grant(claim("not asked for", long/4))
-	s.expire(s.grant(claim("expired", s.h.Short)))
-
-	found := s.survey("held", "free", "acquired last", "expired", "expires first")
-	require.ElementsMatch(s, []string{"free", "expired"}, found.Free, ruleFree)
-	s.sameRow(latest, found.Latest, ruleLatest)
-	require.InDelta(s, long/2, found.Left, float64(long/8), ruleLatest)
-}
-
-func surveySpelling(s *suite) {
-	names := []string{`a "b" \c`, "NULL", "{a,b}", "it's <%_>", "Größe 锁", strings.Repeat("x", 200)}
-	require.ElementsMatch(s, names, s.survey(names...).Free, ruleFree)
-	for _, name := range names {
-		s.grant(claim(name, long))
-	}
-	require.Empty(s, s.survey(names...).Free, ruleFree)
-	if s.h.CoarseNames {
-		require.Empty(s, s.survey("null").Free, ruleFree)
-	}
-}
-
-func surveyInvalid(s *suite) {
-	for _, names := range [][]string{{"job", ""}, {store.Place("job")}, slices.Repeat([]string{"job"}, store.MaxSurvey+1)} {
-		_, err := s.surveyor().Survey(s.Context(), names)
-		s.class(err, store.ErrInvalid, ruleValidated)
-	}
-}
-
-func surveyReserved(s *suite) {
-	for _, name := range []string{"job", strings.Repeat("x", 200)} { // the place of a long name is a hash
-		next := waiter(time.Minute)
-		next.Name = name
-		s.reserve(next)
-		require.Equal(s, store.Survey{Free: []string{"free"}}, s.survey(name, "free"), ruleFree)
-		s.elapse(store.PlaceTTL)
-		require.Equal(s, []string{name}, s.survey(name).Free, ruleFree)
-	}
-}
-
-func surveyStep(s *suite) {
-	s.reserve(waiter(time.Minute))
-	s.step(-10 * time.Minute)
-	require.Equal(s, []string{"job"}, s.survey("job").Free, ruleFreeName)
-}
-
-func surveyLine(s *suite) {
-	next, other := waiter(time.Minute), claim("other", long)
-	next.Line, other.Line = "jobs", "jobs"
-	s.reserve(next)
-	refusal, _ := s.ask(other, ruleLine)
-	require.True(s, refusal.Reserved, ruleLine)
-	require.Equal(s, next.Owner, refusal.Lease.Owner, ruleLine)
-	require.Equal(s, []string{"job"}, s.survey("job").Free, "%s, and do not take that of their name", ruleLine)
-	s.grant(next)
-	_, err := s.st.Acquire(s.Context(), other)
-	require.NoError(s, err, ruleGivenUp)
-}
-
 // leaveBehind returns the claim of a holder that still has its place. A grant in another line leaves the same rows as
 // one that finds its place locked.
 func (s *suite) leaveBehind() store.Claim {
@@ -131,15 +114,4 @@ func (s *suite) leaveBehind() store.Claim {
 	elsewhere.Line = "elsewhere"
 	s.grant(elsewhere)
 	return store.Claim{Name: holder.Name, Owner: holder.Owner}
-}
-
-func leftBehindTaken(s *suite) {
-	s.leaveBehind()
-	s.next(waiter(0), ruleLeftBehind)
-}
-
-func leftBehindReleased(s *suite) {
-	require.NoError(s, s.release(s.leaveBehind()).Err, ruleDeletes)
-	_, err := s.st.Acquire(s.Context(), claim("job", long))
-	require.NoError(s, err, ruleLeftBehind)
 }

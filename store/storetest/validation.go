@@ -16,52 +16,119 @@ const (
 	ruleEnded     = "rule S10: a context that has ended is ErrUnavailable too, and errors.Is finds its error"
 )
 
-// validationCases checks rules S9 and S10.
-func validationCases() []testCase {
-	var cases []testCase
-	for _, bad := range []struct {
-		what  string
-		names []string
-	}{
-		{"white space around a name", []string{" job", "job ", "job\t", "job\u00a0", "\u3000job", "job\u2028", "job\n", " "}},
-		{"a name that is too long", []string{strings.Repeat("a", 201), strings.Repeat("🔒", 101), strings.Repeat("a", 5000)}},
-		{"a name with control characters", []string{"jo\x00b", "jo\nb", "jo\tb", "jo\x7fb", "jo\u0085b"}},
-		{"a name that is not UTF-8", []string{"jo\xffb", "job\xc3", "\xed\xa0\x80"}},
-		{"no name", []string{""}},
-	} {
-		cases = append(cases, testCase{name: bad.what, run: func(s *suite) {
-			for _, name := range bad.names {
-				s.invalidKey(store.Claim{Name: name, Owner: "somebody", TTL: long})
-			}
-			s.empty()
-		}})
+// validationCases check rules S9 and S10.
+var validationCases = []testCase{
+	{name: "white space around a name", run: badNames(" job", "job ", "job\t", "job\u00a0", "\u3000job", "job\u2028", "job\n", " ")},
+	{name: "a name that is too long", run: badNames(strings.Repeat("a", 201), strings.Repeat("🔒", 101), strings.Repeat("a", 5000))},
+	{name: "a name with control characters", run: badNames("jo\x00b", "jo\nb", "jo\tb", "jo\x7fb", "jo\u0085b")},
+	{name: "a name that is not UTF-8", run: badNames("jo\xffb", "job\xc3", "\xed\xa0\x80")},
+	{name: "no name", run: badNames("")},
+	{name: "an owner that does not fit", run: func(s *suite) {
+		for _, owner := range []string{
+			"", " somebody", "somebody ", "some\nbody", "some\xffbody", strings.Repeat("a", 129), strings.Repeat("🔒", 65),
+		} {
+			s.invalidKey(store.Claim{Name: "job", Owner: owner, TTL: long})
+		}
+		s.empty()
+	}},
+	{name: "a TTL that does not fit", run: func(s *suite) {
+		held := claim("held", long)
+		old := s.grant(held)
+		for _, ttl := range []time.Duration{
+			0, -time.Second, time.Microsecond, 1500 * time.Microsecond, store.MaxHold + time.Millisecond, 1<<63 - 1, -1 << 63,
+		} {
+			rule := fmt.Sprintf("%s: TTL %v", ruleValidated, ttl)
+			s.class(s.try(claim("job", ttl)), store.ErrInvalid, rule)
+			held.TTL = ttl
+			s.class(s.renew(held).Err, store.ErrInvalid, rule)
+		}
+		s.sameRow(old, s.refuse(claim("held", long)), ruleValidated)
+		require.NoError(s, s.release(held).Err, "only name and owner of a claim count for Release")
+		s.empty()
+
+		c := claim("longest", 24*time.Hour)
+		s.expiresAfter(c.TTL, s.grant(c), ruleFresh)
+		c = claim("shortest", time.Millisecond)
+		if s.h.Exact {
+			s.expiresAfter(c.TTL, s.grant(c), ruleFresh)
+			return
+		}
+		// The lease may expire before the store answers, so it need not be granted. But the input is valid.
+		require.NotErrorIs(s, s.try(c), store.ErrInvalid, ruleValidated)
+	}},
+	{name: "metadata that does not fit", run: func(s *suite) {
+		held := s.take("held")
+		for _, note := range []string{strings.Repeat("a", 1025), strings.Repeat("🔒", 512) + "a", "not \xff UTF-8"} {
+			rule := fmt.Sprintf("%s: metadata %.40q", ruleValidated, note)
+			c := claim("job", long)
+			c.Metadata = note
+			s.class(s.try(c), store.ErrInvalid, rule)
+			held.Metadata = note
+			s.class(s.renew(held).Err, store.ErrInvalid, rule)
+		}
+		s.grant(claim("job", long)) // refused if a row was created
+	}},
+	{name: "a prefix that is not UTF-8", needs: inspector, run: func(s *suite) {
+		s.grant(claim("job", long))
+		s.class(s.listError(s.Context(), "jo\xff"), store.ErrInvalid, ruleValidated)
+	}},
+	{name: "a context that has ended", run: func(s *suite) {
+		held := claim("held", long)
+		old := s.grant(held)
+		s.moment()
+		for _, ctx := range s.endings() {
+			s.ended(ctx, errorOf(s.st.Acquire(ctx, claim("job", long))))
+			s.ended(ctx, errorOf(s.st.Acquire(ctx, claim("held", long))))
+			s.ended(ctx, errorOf(s.st.Renew(ctx, []store.Claim{held})))
+			s.ended(ctx, errorOf(s.st.Release(ctx, []store.Claim{held})))
+		}
+		s.sameRow(old, s.refuse(claim("held", long)), ruleEnded)
+		s.grant(claim("job", long)) // refused if a row was created
+	}},
+	{name: "inspect with a context that has ended", needs: inspector, run: func(s *suite) {
+		held := s.take("held")
+		for _, ctx := range s.endings() {
+			s.ended(ctx, errorOf(s.inspector().Get(ctx, "held")))
+			s.ended(ctx, errorOf(s.inspector().Break(ctx, held.Name, held.Owner)))
+			s.ended(ctx, s.listError(ctx, ""))
+		}
+		s.holds(held, ruleEnded)
+	}},
+}
+
+func badNames(names ...string) func(*suite) {
+	return func(s *suite) {
+		for _, name := range names {
+			s.invalidKey(store.Claim{Name: name, Owner: "somebody", TTL: long})
+		}
+		s.empty()
 	}
-	return append(cases,
-		testCase{name: "an owner that does not fit", run: badOwners},
-		testCase{name: "a TTL that does not fit", run: badTTLs},
-		testCase{name: "metadata that does not fit", run: badMetadata},
-		testCase{name: "a prefix that is not UTF-8", needs: inspector, run: badPrefix},
-		testCase{name: "a context that has ended", run: endedContext},
-		testCase{name: "inspect with a context that has ended", needs: inspector, run: endedContextInspect},
-	)
+}
+
+// listError returns the error of a List that must fail at once.
+func (s *suite) listError(ctx context.Context, prefix string) error {
+	s.Helper()
+	var errs []error
+	for _, err := range s.inspector().List(ctx, prefix) {
+		errs = append(errs, err)
+	}
+	require.Len(s, errs, 1, "an error ends the sequence")
+	return errs[0]
 }
 
 // invalidKey passes a bad name or owner to every operation that takes one.
 func (s *suite) invalidKey(c store.Claim) {
 	s.Helper()
 	rule := fmt.Sprintf("%s: %.40q of %.40q", ruleValidated, c.Name, c.Owner)
-	_, err := s.st.Acquire(s.Context(), c)
-	s.class(err, store.ErrInvalid, rule)
+	s.class(s.try(c), store.ErrInvalid, rule)
 	s.class(s.renew(c).Err, store.ErrInvalid, rule)
 	s.class(s.release(c).Err, store.ErrInvalid, rule)
 	if s.h.NoInspector {
 		return
 	}
-	_, err = s.inspector().Break(s.Context(), c.Name, c.Owner)
-	s.class(err, store.ErrInvalid, rule)
+	s.class(s.tryBreak(c.Name, c.Owner), store.ErrInvalid, rule)
 	if store.ValidateName(c.Name) != nil {
-		_, err = s.inspector().Get(s.Context(), c.Name)
-		s.class(err, store.ErrInvalid, rule)
+		s.class(s.tryGet(c.Name), store.ErrInvalid, rule)
 	}
 }
 
@@ -71,68 +138,6 @@ func (s *suite) empty() {
 	if !s.h.NoInspector {
 		require.Empty(s, s.list(""), ruleValidated)
 	}
-}
-
-func badOwners(s *suite) {
-	for _, owner := range []string{
-		"", " somebody", "somebody ", "some\nbody", "some\xffbody", strings.Repeat("a", 129), strings.Repeat("🔒", 65),
-	} {
-		s.invalidKey(store.Claim{Name: "job", Owner: owner, TTL: long})
-	}
-	s.empty()
-}
-
-func badTTLs(s *suite) {
-	held := claim("held", long)
-	old := s.grant(held)
-	for _, ttl := range []time.Duration{
-		0, -time.Second, time.Microsecond, 1500 * time.Microsecond, store.MaxHold + time.Millisecond, 1<<63 - 1, -1 << 63,
-	} {
-		rule := fmt.Sprintf("%s: TTL %v", ruleValidated, ttl)
-		_, err := s.st.Acquire(s.Context(), claim("job", ttl))
-		s.class(err, store.ErrInvalid, rule)
-		held.TTL = ttl
-		s.class(s.renew(held).Err, store.ErrInvalid, rule)
-	}
-	s.sameRow(old, s.refuse(claim("held", long)), ruleValidated)
-	require.NoError(s, s.release(held).Err, "only name and owner of a claim count for Release")
-	s.empty()
-
-	c := claim("longest", 24*time.Hour)
-	s.expiresAfter(c.TTL, s.grant(c), ruleFresh)
-	c = claim("shortest", time.Millisecond)
-	if s.h.Exact {
-		s.expiresAfter(c.TTL, s.grant(c), ruleFresh)
-		return
-	}
-	// The lease may expire before the store answers, so it need not be granted. But the input is valid.
-	_, err := s.st.Acquire(s.Context(), c)
-	require.NotErrorIs(s, err, store.ErrInvalid, ruleValidated)
-}
-
-func badMetadata(s *suite) {
-	held := claim("held", long)
-	s.grant(held)
-	for _, note := range []string{strings.Repeat("a", 1025), strings.Repeat("🔒", 512) + "a", "not \xff UTF-8"} {
-		rule := fmt.Sprintf("%s: metadata %.40q", ruleValidated, note)
-		c := claim("job", long)
-		c.Metadata = note
-		_, err := s.st.Acquire(s.Context(), c)
-		s.class(err, store.ErrInvalid, rule)
-		held.Metadata = note
-		s.class(s.renew(held).Err, store.ErrInvalid, rule)
-	}
-	s.grant(claim("job", long)) // refused if a row was created
-}
-
-func badPrefix(s *suite) {
-	s.grant(claim("job", long))
-	n := 0
-	for _, err := range s.inspector().List(s.Context(), "jo\xff") {
-		n++
-		s.class(err, store.ErrInvalid, ruleValidated)
-	}
-	require.Equal(s, 1, n, "an error ends the sequence")
 }
 
 // endings returns contexts that have already ended.
@@ -150,40 +155,4 @@ func (s *suite) ended(ctx context.Context, err error) {
 	s.class(err, store.ErrUnavailable, ruleEnded)
 	require.ErrorIs(s, err, ctx.Err(), ruleEnded)
 	require.NotErrorIs(s, err, store.ErrUnclear, "rule S10: what fails before the statement is sent proves that it was not applied")
-}
-
-func endedContext(s *suite) {
-	held := claim("held", long)
-	old := s.grant(held)
-	s.moment()
-	for _, ctx := range s.endings() {
-		_, err := s.st.Acquire(ctx, claim("job", long))
-		s.ended(ctx, err)
-		_, err = s.st.Acquire(ctx, claim("held", long))
-		s.ended(ctx, err)
-		_, err = s.st.Renew(ctx, []store.Claim{held})
-		s.ended(ctx, err)
-		_, err = s.st.Release(ctx, []store.Claim{held})
-		s.ended(ctx, err)
-	}
-	s.sameRow(old, s.refuse(claim("held", long)), ruleEnded)
-	s.grant(claim("job", long)) // refused if a row was created
-}
-
-func endedContextInspect(s *suite) {
-	held := claim("held", long)
-	s.grant(held)
-	for _, ctx := range s.endings() {
-		_, err := s.inspector().Get(ctx, "held")
-		s.ended(ctx, err)
-		_, err = s.inspector().Break(ctx, held.Name, held.Owner)
-		s.ended(ctx, err)
-		n := 0
-		for _, err := range s.inspector().List(ctx, "") {
-			n++
-			s.ended(ctx, err)
-		}
-		require.Equal(s, 1, n, "an error ends the sequence")
-	}
-	s.holds(held, ruleEnded)
 }

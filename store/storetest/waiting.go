@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -20,26 +21,137 @@ const (
 	ruleUnseen   = "rule S16: Get and List leave places out"
 )
 
-// waitingCases checks rules S14 to S16.
-func waitingCases() []testCase {
-	cases := []testCase{
-		{name: "one claim is next, and the others ask again later", run: waitingPauses},
-		{name: "the claim that has waited longest is next", run: waitingLonger},
-		{name: "a free name is reserved for the claim that is next", run: waitingReserved},
-		{name: "a place is renewed", needs: exact, run: waitingRenewed},
-		{name: "a place expires", run: waitingExpired},
-		{name: "a grant deletes the place", run: waitingGranted},
-		{name: "a place can be released", run: waitingReleased},
-		{name: "a place and the clock set back", needs: steps, run: waitingStep},
-		{name: "a place is not a lease", run: waitingNames},
-		{name: "operators see no places", needs: inspector, run: waitingUnseen},
-		{name: "operators see who is next", run: nextInLine},
-		{name: "one holder at a time", run: func(s *suite) { s.turns("job", 5*s.h.Rounds, true) }},
-	}
-	for i := range cases {
-		cases[i].needs |= queuer
-	}
-	return cases
+// waitingCases check rules S14 to S16.
+var waitingCases = []testCase{
+	{name: "one claim is next, and the others ask again later", run: func(s *suite) {
+		holder := s.take("job")
+		first := waiter(time.Minute)
+		s.next(first, ruleNext)
+		l := s.holds(holder, ruleNoGrant)
+
+		refusal, _ := s.ask(claim("job", long), ruleRefused)
+		require.False(s, refusal.Next || refusal.Again != 0, "%s: this one does not wait", rulePauses)
+
+		last := l.Acquired
+		for range 20 {
+			s.next(first, ruleKept) // on a slow server its place would expire meanwhile
+			at := s.notNext(waiter(0), rulePauses)
+			require.True(s, at.After(last), "%s: later than the claim before it", rulePauses)
+			last = at
+		}
+		require.Less(s, last.Sub(l.Acquired), time.Minute, rulePauses)
+		s.next(first, ruleKept)
+		s.sameRow(l, s.refuse(claim("job", long)), ruleNoGrant)
+		s.grant(holder) // a place never refuses the holder's own live row
+	}},
+	{name: "the claim that has waited longest is next", run: func(s *suite) {
+		s.grant(claim("job", long))
+		short, longer := waiter(time.Second), waiter(time.Hour)
+		s.next(short, ruleNext)
+		s.next(longer, ruleNext)
+		s.notNext(short, ruleNext)
+		s.next(longer, ruleKept)
+		s.notNext(waiter(time.Minute), ruleNext)
+	}},
+	{name: "a free name is reserved for the claim that is next", run: func(s *suite) {
+		for {
+			next := waiter(time.Minute)
+			until := s.reserve(next).Add(store.PlaceTTL)
+			if s.barred(claim("job", long), next, until) == nil {
+				continue
+			}
+			younger := waiter(time.Second)
+			refusal := s.barred(younger, next, until)
+			if refusal == nil {
+				continue
+			}
+			require.False(s, refusal.Next, ruleNext)
+			require.Positive(s, refusal.Again, rulePauses)
+
+			older := waiter(time.Hour)
+			s.grant(older)
+			s.giveBack(older)
+			s.grant(next)
+			return
+		}
+	}},
+	{name: "a place is renewed", needs: exact, run: func(s *suite) {
+		holder, next := s.take("job"), waiter(time.Minute)
+		for range 10 {
+			s.next(next, ruleKept)
+			s.elapse(store.PlaceRenew - time.Millisecond)
+		}
+		s.giveBack(holder)
+		refusal, _ := s.ask(claim("job", long), ruleKept)
+		require.True(s, refusal.Reserved, ruleKept)
+		s.grant(next)
+	}},
+	{name: "a place expires", run: func(s *suite) {
+		s.reserve(waiter(time.Minute))
+		s.elapse(store.PlaceTTL + s.h.Slack)
+		require.NoError(s, s.try(claim("job", long)), ruleFreeName)
+	}},
+	{name: "a grant deletes the place", run: func(s *suite) {
+		next := waiter(time.Minute)
+		s.reserve(next)
+		s.grant(next)
+		s.giveBack(next)
+		require.NoError(s, s.try(claim("job", long)), ruleGivenUp)
+	}},
+	{name: "a place can be released", run: func(s *suite) {
+		const rule = "a place can be released by its owner"
+		next := waiter(time.Minute)
+		s.reserve(next)
+		s.lost(s.leave(waiter(time.Minute)), ruleScoped)
+		if r := s.leave(next); r.Err != nil {
+			s.lost(r, rule) // the place had expired
+		}
+		require.NoError(s, s.try(claim("job", long)), rule)
+	}},
+	{name: "a place and the clock set back", needs: steps, run: func(s *suite) {
+		holder, next := s.take("job"), waiter(time.Minute)
+		s.next(next, ruleNext)
+		s.step(-10 * time.Minute)
+		s.giveBack(holder)
+		require.NoError(s, s.try(claim("job", long)), ruleFreeName)
+		s.next(waiter(0), "rule S15: the owner of a place from the future counts as the one that has waited least")
+	}},
+	{name: "a place is not a lease", run: func(s *suite) {
+		for _, name := range []string{store.Place("job"), store.Place("")} {
+			c := claim(name, long)
+			s.class(s.try(c), store.ErrInvalid, ruleValidated)
+			s.class(s.renew(c).Err, store.ErrInvalid, ruleValidated)
+		}
+	}},
+	{name: "operators see no places", needs: inspector, run: func(s *suite) {
+		s.take("job")
+		next := waiter(time.Minute)
+		s.next(next, ruleNext)
+		require.Equal(s, []string{"job"}, names(s.list("")), ruleUnseen)
+		require.Empty(s, s.list(store.Place("")), ruleUnseen)
+		s.class(s.tryGet(store.Place("job")), store.ErrNotFound, ruleUnseen)
+		s.class(s.tryBreak(store.Place("job"), next.Owner), store.ErrNotFound, ruleUnseen)
+		s.next(next, ruleKept)
+	}},
+	{name: "operators see who is next", run: func(s *suite) {
+		line, ok := store.As[store.LineInspector](s.st)
+		if !ok {
+			s.Skip("the store is not a store.LineInspector")
+		}
+		for _, name := range []string{"job é", strings.Repeat("j", 200)} {
+			holder, next := claim(name, long), waiter(time.Minute)
+			next.Name = name
+			s.grant(holder)
+			placed := s.next(next, ruleNext)
+			places, err := line.NextInLine(s.Context(), []string{name, "job è"})
+			require.NoError(s, err, ruleNextInLine)
+			if _, now := s.ask(claim(name, long), ruleNext); now.Sub(placed) < store.PlaceRenew { // else it may have expired
+				require.Len(s, places, 1, ruleNextInLine)
+				require.Equal(s, next.Owner, places[name].Owner, ruleNextInLine)
+			}
+		}
+	}},
+	{name: "one holder at a time", run: func(s *suite) { s.turns("job", 5*s.h.Rounds, true) }},
 }
 
 // waiter returns a claim of a new owner that has waited this long.
@@ -52,8 +164,7 @@ func waiter(waited time.Duration) store.Claim {
 // ask sends a claim that must be refused. It returns the refusal and the store's time.
 func (s *suite) ask(c store.Claim, rule string) (*store.HeldError, time.Time) {
 	s.Helper()
-	_, err := s.st.Acquire(s.Context(), c)
-	return s.refusal(err, rule)
+	return s.refusal(s.try(c), rule)
 }
 
 func (s *suite) refusal(err error, rule string) (*store.HeldError, time.Time) {
@@ -81,46 +192,13 @@ func (s *suite) notNext(c store.Claim, rule string) time.Time {
 	return at.Add(refusal.Again)
 }
 
-func waitingPauses(s *suite) {
-	holder := claim("job", long)
-	s.grant(holder)
-	first := waiter(time.Minute)
-	s.next(first, ruleNext)
-	l := s.holds(holder, ruleNoGrant)
-
-	refusal, _ := s.ask(claim("job", long), ruleRefused)
-	require.False(s, refusal.Next || refusal.Again != 0, "%s: this one does not wait", rulePauses)
-
-	last := l.Acquired
-	for range 20 {
-		s.next(first, ruleKept) // on a slow server its place would expire meanwhile
-		at := s.notNext(waiter(0), rulePauses)
-		require.True(s, at.After(last), "%s: later than the claim before it", rulePauses)
-		last = at
-	}
-	require.Less(s, last.Sub(l.Acquired), time.Minute, rulePauses)
-	s.next(first, ruleKept)
-	s.sameRow(l, s.refuse(claim("job", long)), ruleNoGrant)
-	s.grant(holder) // a place never refuses the holder's own live row
-}
-
-func waitingLonger(s *suite) {
-	s.grant(claim("job", long))
-	short, longer := waiter(time.Second), waiter(time.Hour)
-	s.next(short, ruleNext)
-	s.next(longer, ruleNext)
-	s.notNext(short, ruleNext)
-	s.next(longer, ruleKept)
-	s.notNext(waiter(time.Minute), ruleNext)
-}
-
 // reserve releases a name while a claim is next. It returns when the claim took the place.
 func (s *suite) reserve(next store.Claim) (taken time.Time) {
 	s.Helper()
 	holder := claim(next.Name, long)
 	s.grant(holder)
 	taken = s.next(next, ruleNext)
-	require.NoError(s, s.release(holder).Err, ruleDeletes)
+	s.giveBack(holder)
 	return taken
 }
 
@@ -131,7 +209,7 @@ func (s *suite) barred(c, next store.Claim, until time.Time) *store.HeldError {
 	l, err := s.st.Acquire(s.Context(), c)
 	if err == nil {
 		require.False(s, l.Acquired.Before(until.Add(-s.h.Granularity)), ruleReserved)
-		require.NoError(s, s.release(c).Err, ruleDeletes)
+		s.giveBack(c)
 		s.leave(next)
 		return nil
 	}
@@ -150,99 +228,4 @@ func (s *suite) leave(c store.Claim) store.Result {
 	return s.release(store.Claim{Name: store.Place(c.Name), Owner: c.Owner})
 }
 
-func waitingReserved(s *suite) {
-	for {
-		next := waiter(time.Minute)
-		until := s.reserve(next).Add(store.PlaceTTL)
-		if s.barred(claim("job", long), next, until) == nil {
-			continue
-		}
-		younger := waiter(time.Second)
-		refusal := s.barred(younger, next, until)
-		if refusal == nil {
-			continue
-		}
-		require.False(s, refusal.Next, ruleNext)
-		require.Positive(s, refusal.Again, rulePauses)
-
-		older := waiter(time.Hour)
-		s.grant(older)
-		require.NoError(s, s.release(older).Err, ruleDeletes)
-		s.grant(next)
-		return
-	}
-}
-
-func waitingRenewed(s *suite) {
-	holder, next := claim("job", long), waiter(time.Minute)
-	s.grant(holder)
-	for range 10 {
-		s.next(next, ruleKept)
-		s.elapse(store.PlaceRenew - time.Millisecond)
-	}
-	require.NoError(s, s.release(holder).Err, ruleDeletes)
-	refusal, _ := s.ask(claim("job", long), ruleKept)
-	require.True(s, refusal.Reserved, ruleKept)
-	s.grant(next)
-}
-
-func waitingExpired(s *suite) {
-	s.reserve(waiter(time.Minute))
-	s.elapse(store.PlaceTTL + s.h.Slack)
-	_, err := s.st.Acquire(s.Context(), claim("job", long))
-	require.NoError(s, err, ruleFreeName)
-}
-
-func waitingGranted(s *suite) {
-	next := waiter(time.Minute)
-	s.reserve(next)
-	s.grant(next)
-	require.NoError(s, s.release(next).Err, ruleDeletes)
-	_, err := s.st.Acquire(s.Context(), claim("job", long))
-	require.NoError(s, err, ruleGivenUp)
-}
-
-func waitingReleased(s *suite) {
-	const rule = "a place can be released by its owner"
-	next := waiter(time.Minute)
-	s.reserve(next)
-	s.lost(s.leave(waiter(time.Minute)), ruleScoped)
-	if r := s.leave(next); r.Err != nil {
-		s.lost(r, rule) // the place had expired
-	}
-	_, err := s.st.Acquire(s.Context(), claim("job", long))
-	require.NoError(s, err, rule)
-}
-
-func waitingStep(s *suite) {
-	holder, next := claim("job", long), waiter(time.Minute)
-	s.grant(holder)
-	s.next(next, ruleNext)
-	s.step(-10 * time.Minute)
-	require.NoError(s, s.release(holder).Err, ruleDeletes)
-	_, err := s.st.Acquire(s.Context(), claim("job", long))
-	require.NoError(s, err, ruleFreeName)
-	s.next(waiter(0), "rule S15: the owner of a place from the future counts as the one that has waited least")
-}
-
-func waitingNames(s *suite) {
-	for _, name := range []string{store.Place("job"), store.Place("")} {
-		c := claim(name, long)
-		_, err := s.st.Acquire(s.Context(), c)
-		s.class(err, store.ErrInvalid, ruleValidated)
-		s.class(s.renew(c).Err, store.ErrInvalid, ruleValidated)
-	}
-}
-
-func waitingUnseen(s *suite) {
-	holder, next := claim("job", long), waiter(time.Minute)
-	s.grant(holder)
-	s.next(next, ruleNext)
-	require.Equal(s, []string{"job"}, names(s.list("")), ruleUnseen)
-	require.Empty(s, s.list(store.Place("")), ruleUnseen)
-	_, err := s.inspector().Get(s.Context(), store.Place("job"))
-	s.class(err, store.ErrNotFound, ruleUnseen)
-	_, err = s.inspector().Break(s.Context(), store.Place("job"), next.Owner)
-	s.class(err, store.ErrNotFound, ruleUnseen)
-	s.next(next, ruleKept)
-}
+const ruleNextInLine = "NextInLine returns the live places of these names"
