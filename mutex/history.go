@@ -96,12 +96,15 @@ type runRecord struct {
 }
 
 // begin records that a caller has got the lock. A negative keep is the default.
-func (r *runRecord) begin(h *heldLock, keep, late time.Duration) {
+func (r *runRecord) begin(h *heldLock, set *Set, keep, late time.Duration) {
 	if h.client.recorder == nil {
 		return
 	}
 	r.mu.Lock()
 	r.run = jobs.Run{Name: h.name(), Owner: h.tenure.Claim().Owner, Began: h.lease.Acquired, Late: late, TTL: h.ttl, Outcome: jobs.Running}
+	if set != nil {
+		r.run.Slots = set.count
+	}
 	r.record = h.client.recorder.Begin(r.run, keep)
 	r.mu.Unlock()
 	r.changed(h, h.control.State()) // it may be lost already

@@ -64,7 +64,7 @@ func (c *Client) beginJob(ctx context.Context, name string, set *Set, o options,
 		r.err = attempt(ctx)
 	}
 	if r.held != nil {
-		o.record.begin(r.held, o.history, late)
+		o.record.begin(r.held, set, o.history, late)
 	}
 	return r
 }

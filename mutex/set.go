@@ -19,6 +19,7 @@ type Set struct {
 	client *Client
 	label  string
 	names  []string    // sorted
+	count  int         // the n of Counted; zero for other sets
 	line   string      // the same in all processes that wait for the same names
 	err    error       // why it cannot be locked
 	turns  queue.Turns // Client.mu guards it
@@ -58,12 +59,14 @@ func (c *Client) Any(label string, names ...string) *Set {
 // If processes disagree about n, the largest counts. Tokens grow for each slot, not across slots. [WithMinHold] keeps
 // one slot closed, so the work begins at most n times within the hold.
 func (c *Client) Counted(name string, n int) *Set {
-	return c.slots(name, n, func(i int) string {
+	s := c.slots(name, n, func(i int) string {
 		if i == 1 {
 			return name
 		}
 		return name + " (" + strconv.Itoa(i) + ")"
 	})
+	s.count = n
+	return s
 }
 
 // slots returns a set of the names of the slots 1 to n. They are all alike, so a process keeps to those that it has just

@@ -224,7 +224,7 @@ func TestDone(t *testing.T) {
 	d := store.Decide(claim, now, row, store.Lease{})
 	require.Equal(t, store.Decision{Refusal: &store.HeldError{Lease: row, Again: time.Second}}, d)
 	require.True(t, d.Refusal.Done())
-	require.EqualError(t, d.Refusal, `"job" is done: me/1 finished it at 2026-05-01T12:00:00Z; it is free again in 1.5s`)
+	require.EqualError(t, d.Refusal, `"job" is closed: the run of me/1 ended at 2026-05-01T12:00:00Z; it is free again in 1.5s`)
 	row.Left = 200 * time.Millisecond
 	require.Equal(t, row.Left, store.Decide(claim, now, row, store.Lease{}).Refusal.Again)
 	require.ErrorIs(t, store.ValidateInstance(store.Finished), store.ErrInvalid)

@@ -66,7 +66,7 @@ func (e *HeldError) Error() string {
 		return fmt.Sprintf("%q is closed until %s (%q)", l.Name, l.Expires.UTC().Format(time.RFC3339), l.Metadata)
 	}
 	if e.Done() {
-		return fmt.Sprintf("%q is done: %s finished it at %s; it is free again in %s",
+		return fmt.Sprintf("%q is closed: the run of %s ended at %s; it is free again in %s",
 			l.Name, strings.TrimPrefix(l.Owner, Finished+"/"), l.Renewed.UTC().Format(time.RFC3339), l.Left.Round(time.Millisecond))
 	}
 	s := fmt.Sprintf("%q is held by %s", l.Name, l.Owner)

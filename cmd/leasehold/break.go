@@ -122,7 +122,7 @@ func (a *app) askOwner(ctx context.Context, st address.Store, name string) error
 	}
 	state := display.HeldBy(l)
 	history, _ := readHistory(ctx, st, l.Name) // without it, the row must do
-	if run, ok := history.Behind(l); ok && store.IsFinished(l.Owner) && !jobs.IsPause(l) && run.Outcome != jobs.Succeeded {
+	if run, ok := history.Behind(l); ok && store.IsFinished(l.Owner) && !jobs.IsPause(l) {
 		state = display.ClosedAfter(l, run)
 	}
 	a.notices.Fault("--owner OWNER is missing: %s", state)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -210,8 +211,13 @@ func (a *app) check(ctx context.Context, name string, within time.Duration) erro
 	case verdict != nil:
 		text += "; it has not run since it succeeded " + humanize.Ago(success.Ended())
 	}
-	if jobs.IsPause(lock) {
+	switch paused, open := furtherSlots(ctx, st, cmp.Or(lock.Name, name), 1, history); {
+	case jobs.IsPause(lock) && len(open) > 0:
+		text += "; slot " + display.PausedBy(lock) + ", but " + display.Quote(open[0]) + " is not"
+	case jobs.IsPause(lock):
 		text += "; " + display.PausedBy(lock)
+	case len(paused) > 0:
+		text += "; slot " + display.PausedBy(paused[0]) + ", but " + display.Quote(name) + " is not"
 	}
 	return errors.Join(a.printf("%s\n", text), verdict)
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/internal/testkit/proxy"
+	"github.com/aaravsoft/leasehold/store"
 )
 
 // fleet is three machines with the same schedule.
@@ -220,5 +221,19 @@ func TestBrokenPauseIsOver(t *testing.T) {
 		f.tool(append([]string{"break", "job", "--owner", row.Owner}, flags...)...)
 		assert.NotContains(t, f.tool("history"), "paused")
 		assert.Less(t, f.history()[0].TookSeconds, time.Hour.Seconds())
+	}
+}
+
+func TestSkipForAWaitingPauseIsNotSilent(t *testing.T) {
+	for owner, want := range map[string]string{
+		store.FinishedOwner(store.NewOwner("ada")): `leasehold: "job" is about to be paused by ada` + "\n",
+		store.NewOwner("web1"):                     "", // that run does the work
+	} {
+		var said strings.Builder
+		a := &app{notices: display.NewNotices(&said)}
+		held := &store.HeldError{Reserved: true, Lease: store.Lease{Name: "job", Owner: owner}}
+		a.tellSkipped(runOptions{heldCode: 0}, "", held, held)
+		a.notices.Flush()
+		assert.Equal(t, want, said.String())
 	}
 }

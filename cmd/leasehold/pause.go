@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"os/user"
 	"slices"
@@ -75,11 +74,15 @@ func (a *app) pause(ctx context.Context, p jobs.Pause, slots int) error {
 	if err := p.Validate(); err != nil {
 		return err
 	}
+	missing := a.address.MissingFile()
 	st, err := a.openForJob(ctx, a.notices.Fault)
 	if err != nil {
 		return err
 	}
 	defer st.Close()
+	if missing != "" {
+		a.notices.Fault("%s did not exist, and is created now; a job that uses another file is not paused", missing)
+	}
 	operator := jobs.NewOperator(st, askLimit)
 	for n := 1; n <= slots; n++ {
 		p.Name = humanize.SlotName(name, n)
@@ -92,12 +95,12 @@ func (a *app) pause(ctx context.Context, p jobs.Pause, slots int) error {
 		}
 	}
 	history, err := operator.ReadSlots(ctx, name) // the pause is in force, whether this fails or not
-	if slot := otherSlot(ctx, st, name, slots, history, func(l store.Lease) bool { return !jobs.IsPause(l) }); slot != "" {
+	if _, open := furtherSlots(ctx, st, name, slots, history); len(open) > 0 {
 		paused := "the first slot is"
 		if slots > 1 {
 			paused = fmt.Sprint(slots, " slots are")
 		}
-		a.notices.Fault("only %s paused; pause each of the others too, such as %s, or give the --slots of the job", paused, display.Quote(slot))
+		a.notices.Fault("only %s paused; pause each of the others too, such as %s, or give the --slots of the job", paused, display.Quote(open[0]))
 	} else if _, ran := history.Last(); err == nil && !ran {
 		a.notices.Tell("no run of %s is known in %s; check the name and the store, and give --slots if the job has them", display.Quote(name), a.address.Label())
 	}
@@ -125,26 +128,6 @@ func (a *app) waitToPause() func(*store.HeldError) error {
 		}
 		return nil
 	}
-}
-
-// otherSlot returns a slot beyond the first n whose row matches, or "". The table does not know how many slots there are,
-// so it looks at those with a row or a run. A slot that is free has the zero row.
-func otherSlot(ctx context.Context, st store.Inspector, name string, n int, runs []jobs.Run, matches func(store.Lease) bool) string {
-	rows := map[string]store.Lease{}
-	for _, r := range runs {
-		rows[r.Name] = store.Lease{}
-	}
-	for row, err := range readList(ctx, st, name+" (") {
-		if err == nil {
-			rows[row.Name] = row
-		}
-	}
-	for _, slot := range slices.Sorted(maps.Keys(rows)) {
-		if humanize.SlotNumber(name, slot) > n && matches(rows[slot]) {
-			return slot
-		}
-	}
-	return ""
 }
 
 func (a *app) newResume() *cobra.Command {
@@ -189,8 +172,8 @@ func (a *app) resume(ctx context.Context, name string, slots int) error {
 			verdict = a.printf("%s is resumed\n", display.Quote(slot))
 		}
 	}
-	if slot := otherSlot(ctx, st, name, slots, nil, jobs.IsPause); slot != "" {
-		a.notices.Fault("other slots are still paused, such as %s; give resume the --slots of the job", display.Quote(slot))
+	if paused, _ := furtherSlots(ctx, st, name, slots, nil); len(paused) > 0 {
+		a.notices.Fault("other slots are still paused, such as %s; give resume the --slots of the job", display.Quote(paused[0].Name))
 	}
 	return verdict
 }

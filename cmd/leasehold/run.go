@@ -14,6 +14,7 @@ import (
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/job"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
+	"github.com/aaravsoft/leasehold/internal/humanize"
 	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -126,8 +127,7 @@ func (a *app) runJob(ctx context.Context, o runOptions) error {
 		return &exitError{refused.Code, err}
 	}
 	if held, ok := errors.AsType[*store.HeldError](err); ok {
-		failed, _ := errors.AsType[*job.FailedError](err)
-		a.tellSkipped(o, gaveUp, held, failed)
+		a.tellSkipped(o, gaveUp, held, err)
 		return exitWith(o.heldCode)
 	}
 	switch {
@@ -148,17 +148,14 @@ func (a *app) runJob(ctx context.Context, o runOptions) error {
 }
 
 // tellSkipped says why the command does not run. With --held-code 0 it is silent if another run does this tick's work.
-func (a *app) tellSkipped(o runOptions, gaveUp string, held *store.HeldError, failed *job.FailedError) {
-	switch {
-	case failed == nil && o.Slots <= 1 && jobs.Overdue(held, o.MinHold):
-		a.notices.Fault("%sskipped, because the run before is still at work after its minimum hold: %s", gaveUp, o.RefusedBy(held))
-	case held.Paused():
-		a.notices.Tell("%s%s", gaveUp, o.RefusedBy(held))
-	case o.heldCode == 0 && o.Wait <= 0: // a run that has said that it waits also says how that ended
-	case failed != nil:
-		a.notices.Tell("%s%s", gaveUp, display.ClosedAfter(held.Lease, failed.Run))
-	default:
-		a.notices.Tell("%s%s", gaveUp, o.RefusedBy(held))
+func (a *app) tellSkipped(o runOptions, gaveUp string, held *store.HeldError, err error) {
+	switch _, ended := errors.AsType[*job.ClosedError](err); {
+	case !ended && o.Slots <= 1 && jobs.Overdue(held, o.MinHold):
+		a.notices.Fault("%sskipped, because the run before is still at work after its minimum hold: %s", gaveUp, o.RefusedBy(err))
+	case o.heldCode != 0,
+		o.Wait > 0, // a run that has said that it waits also says how that ended
+		held.Paused(), jobs.IsPausing(held), store.IsBroken(held.Lease.Owner):
+		a.notices.Tell("%s%s", gaveUp, o.RefusedBy(err))
 	}
 }
 
@@ -216,16 +213,16 @@ func (o *runOptions) check() error {
 		bad("--held-code is %d; it must be from 0 to 255", o.heldCode)
 	}
 	if o.TTL < 200*time.Millisecond || o.TTL > 24*time.Hour { // as in mutex.Config, where 0 is the default
-		bad("--ttl is %v; it must be from 200ms to 24h", o.TTL)
+		bad("--ttl is %v; it must be from 200ms to 24h", humanize.Exact(o.TTL))
 	}
 	if o.MinHold >= 0 && (o.MinHold < time.Millisecond || o.MinHold > store.MaxHold) {
-		bad("--min-hold is %v; it must be from 1ms to 35d", o.MinHold)
+		bad("--min-hold is %v; it must be from 1ms to 35d", humanize.Exact(o.MinHold))
 	}
 	if o.MaxHold == 0 {
 		bad("--max-hold is 0; leave it out for no limit")
 	}
 	if o.History != nil && !jobs.CanKeep(*o.History) {
-		bad("--history is %v; it must be at most 400d", *o.History)
+		bad("--history is %v; it must be at most 400d", humanize.Exact(*o.History))
 	}
 	if o.Reopen && o.MinHold < 0 {
 		bad("--reopen-on-failure needs --min-hold; without it the name is always free after the command")

@@ -24,7 +24,7 @@ frees the name at once. "leasehold history" shows how each run has ended.
 
 A job that hangs would keep all later runs out, so give it --max-hold too: then
 it gets SIGTERM, and SIGKILL after --grace. A run that is skipped because the
-job is paused, or still at work after --min-hold, says so even with -E 0.
+job is paused, broken or still at work after --min-hold says so even with -E 0.
 
 With --slots N the lock is a semaphore: up to N commands run at once. Each holds
 one of the locks "NAME", "NAME (2)" … "NAME (N)", as list shows them. Tokens and

@@ -36,6 +36,18 @@ func Span(d time.Duration) string {
 	return d.Truncate(time.Second).String()
 }
 
+// Exact formats a duration without rounding, for a message that refuses it: "500µs", "25h0m0s", "36d", "35d1s".
+func Exact(d time.Duration) string {
+	const day = 24 * time.Hour
+	if d < 2*day {
+		return d.String()
+	}
+	if d%day == 0 {
+		return Span(d)
+	}
+	return Span(d.Truncate(day)) + (d % day).String()
+}
+
 // Ago formats the time since an event: "3m12s ago".
 func Ago(d time.Duration) string { return Span(d.Truncate(time.Second)) + " ago" }
 

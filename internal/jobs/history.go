@@ -45,6 +45,17 @@ func (h History) Success() (last Run, found bool) {
 	return last, found
 }
 
+// Slots returns how many slots the job had at its last run, or zero.
+func (h History) Slots(job string) int {
+	last, _ := h.Last()
+	if at := strings.LastIndex(job, " ("); at > 0 && last.Name == job {
+		if n := humanize.SlotNumber(job[:at], job); n > 0 && n <= last.Slots {
+			return 0 // "export (2)" is a slot of "export", and has none of its own
+		}
+	}
+	return min(last.Slots, store.MaxSurvey)
+}
+
 // Behind returns the run that has written a lock's row.
 func (h History) Behind(l store.Lease) (Run, bool) {
 	return h.find(func(r Run) bool { return r.Holds(l) })

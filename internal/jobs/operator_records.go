@@ -16,13 +16,14 @@ import (
 // RecordByHand adds a run that has ended to the history of a job, and reports whether there is such a job. The run has
 // held the job's lock without being scheduled. began is by this machine's clock.
 func (o *Operator) RecordByHand(ctx context.Context, job string, run Run, began time.Time) (isJob bool, _ error) {
-	history, _ := o.ReadSlots(ctx, job)
+	history, err := o.ReadSlots(ctx, job)
 	last, isJob := history.Last()
 	if !isJob {
-		return false, nil
+		return false, err
 	}
+	run.Slots = last.Slots // a repair without --slots does not change the job
 	run.Began = storeclock.Now(last.row).Add(-time.Since(began))
-	_, err := o.acquire(ctx, run.claim(last.Keep()))
+	_, err = o.acquire(ctx, run.claim(last.Keep()))
 	if err == nil {
 		_, _ = call.Do(ctx, o.calls, "record", o.limit, func(ctx context.Context) (struct{}, error) {
 			return struct{}{}, tidy(ctx, o.store, run.Name, last.Keep())

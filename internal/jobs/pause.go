@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/aaravsoft/leasehold/internal/humanize"
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/internal/storeclock"
 	"github.com/aaravsoft/leasehold/store"
@@ -66,7 +67,7 @@ func (p Pause) claim() store.Claim {
 // Validate checks the request. Its errors are of class [store.ErrInvalid].
 func (p Pause) Validate() error {
 	if p.For <= 0 || p.For > store.MaxHold {
-		return fmt.Errorf("%w pause of %v: it must be from 1ms to 35 days", store.ErrInvalid, p.For)
+		return fmt.Errorf("%w pause of %v: it must be from 1ms to 35 days", store.ErrInvalid, humanize.Exact(p.For))
 	}
 	if !utf8.ValidString(p.Note) {
 		return fmt.Errorf("%w note: it must be valid UTF-8", store.ErrInvalid)

@@ -29,6 +29,7 @@ type record struct {
 	Took    int64     `json:"took_ms,omitempty"`
 	Late    int64     `json:"late_ms,omitempty"`
 	TTL     int64     `json:"ttl_ms,omitempty"`
+	Slots   int       `json:"slots,omitempty"`
 	Code    int       `json:"code,omitempty"`
 	Detail  string    `json:"detail,omitempty"`
 }
@@ -51,7 +52,7 @@ func cut(s string, bytes int) string { return strings.ToValidUTF8(s[:min(len(s),
 func (r Run) claim(keep time.Duration) store.Claim {
 	c := store.Claim{Name: rowsOf(r.Name) + path.Base(r.Owner), Owner: r.Owner, TTL: keep, Record: true}
 	rec := record{
-		Outcome: r.Outcome, Name: r.Name, Began: r.Began.UTC(), Code: r.Code, Detail: r.Detail,
+		Outcome: r.Outcome, Name: r.Name, Began: r.Began.UTC(), Slots: r.Slots, Code: r.Code, Detail: r.Detail,
 		Took: r.Took.Milliseconds(), Late: r.Late.Milliseconds(), TTL: r.TTL.Milliseconds(),
 	}
 	for room := len(r.Detail); ; rec.Detail = cut(r.Detail, room) + "…" {
@@ -78,7 +79,7 @@ func parse(row store.Lease) (Run, bool) {
 		return Run{}, false
 	}
 	return Run{
-		Name: rec.Name, Owner: row.Owner, Began: rec.Began, Outcome: rec.Outcome, Code: rec.Code, Detail: withoutPasswords(rec.Detail),
+		Name: rec.Name, Owner: row.Owner, Began: rec.Began, Outcome: rec.Outcome, Slots: rec.Slots, Code: rec.Code, Detail: withoutPasswords(rec.Detail),
 		Took: time.Duration(rec.Took) * time.Millisecond, Late: time.Duration(rec.Late) * time.Millisecond,
 		TTL: time.Duration(rec.TTL) * time.Millisecond, Age: storeclock.Now(row).Sub(rec.Began), row: row,
 	}, true

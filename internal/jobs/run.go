@@ -31,6 +31,7 @@ type Run struct {
 	Took        time.Duration // of a pause: until it was resumed, or will end
 	Late        time.Duration // how long the run had waited for the store
 	TTL         time.Duration // of its lock
+	Slots       int           // of the semaphore that it took a slot of; zero: a plain lock
 	Outcome     Outcome
 	Code        int    // the exit code of a command
 	Detail      string // the error, or the note of a pause

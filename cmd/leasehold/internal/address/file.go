@@ -15,19 +15,26 @@ import (
 	"github.com/aaravsoft/leasehold/store/sqlite"
 )
 
-// OpenExisting opens the store for reading. If a named file does not exist, that is more likely a typing error than an
-// empty store.
+// OpenExisting is like Open, but refuses a missing file.
 func (s *Settings) OpenExisting(ctx context.Context) (Store, error) {
-	if _, source := s.target(); source != "" && s.IsFile() {
-		path, err := s.path()
-		if err != nil {
-			return nil, err
-		}
-		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-			return nil, errorf("%s names a file that does not exist: %s; run creates it", source, path)
-		}
+	if path := s.MissingFile(); path != "" {
+		_, source := s.target()
+		return nil, errorf("%s names a file that does not exist: %s; run creates it", source, path)
 	}
 	return s.Open(ctx)
+}
+
+// MissingFile returns the path of the SQLite file that the user has named, if it does not exist, and otherwise "". That is
+// more likely a typing error than an empty store.
+func (s *Settings) MissingFile() string {
+	if s.IsDefault() || !s.IsFile() {
+		return ""
+	}
+	path, _ := s.path() // Open reports the error
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return path
+	}
+	return ""
 }
 
 func (s *Settings) openFile() (Store, error) {

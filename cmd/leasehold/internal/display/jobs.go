@@ -51,8 +51,11 @@ func PausedBy(l store.Lease) string {
 	return s
 }
 
-// ClosedAfter says how long a run that has not succeeded keeps its name closed.
+// ClosedAfter says how a run has ended, and how long its row keeps the name closed.
 func ClosedAfter(l store.Lease, r jobs.Run) string {
+	if r.Outcome == jobs.Succeeded {
+		return fmt.Sprintf("%s is done: %s finished it at %s; it is free again in %s", Quote(l.Name), Instance(l.Owner), Stamp(l.Renewed), Span(l.Left))
+	}
 	return fmt.Sprintf("%s is closed for another %s; last run: %s", Quote(l.Name), Span(l.Left), Ran(r))
 }
 

@@ -29,6 +29,9 @@ func Instance(owner string) string { return humanize.Instance(owner) }
 
 // RefusedBy says who holds the lock, or is next in line.
 func RefusedBy(err *store.HeldError) string {
+	if jobs.IsPausing(err) {
+		return fmt.Sprintf("%s is about to be paused by %s", Quote(err.Lease.Name), Instance(err.Lease.Owner))
+	}
 	if err.Reserved {
 		return fmt.Sprintf("%s is reserved for %s, which has waited longer", Quote(err.Lease.Name), Instance(err.Lease.Owner))
 	}
@@ -40,8 +43,8 @@ func HeldBy(l store.Lease) string {
 	if jobs.IsPause(l) {
 		return PausedBy(l)
 	}
-	if store.IsFinished(l.Owner) {
-		return fmt.Sprintf("%s is done: %s finished it at %s; it is free again in %s", Quote(l.Name), Instance(l.Owner), Stamp(l.Renewed), Span(l.Left))
+	if store.IsFinished(l.Owner) { // the row does not say whether the work has succeeded
+		return fmt.Sprintf("%s is closed: the run of %s ended at %s; it is free again in %s", Quote(l.Name), Instance(l.Owner), Stamp(l.Renewed), Span(l.Left))
 	}
 	if store.IsBroken(l.Owner) {
 		return fmt.Sprintf("%s was taken from %s by an operator; it is free at the latest in %s", Quote(l.Name), Instance(l.Owner), Span(l.Left))

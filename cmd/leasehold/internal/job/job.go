@@ -65,13 +65,13 @@ type ExitError int
 
 func (e ExitError) Error() string { return fmt.Sprint("exit code ", int(e)) }
 
-// FailedError is a refusal by a run that has not succeeded, and whose minimum hold still keeps the name closed.
-type FailedError struct {
+// ClosedError is a refusal by a run that has ended, and whose minimum hold still keeps the name closed.
+type ClosedError struct {
 	*store.HeldError
 	Run jobs.Run
 }
 
-func (e *FailedError) Unwrap() error { return e.HeldError }
+func (e *ClosedError) Unwrap() error { return e.HeldError }
 
 func interrupted(sig syscall.Signal) error { return ExitError(128 + sig) }
 
@@ -83,12 +83,17 @@ func EnclosingOwners(env environ.List) []string {
 	return strings.FieldsFunc(owners, func(r rune) bool { return r == '\n' })
 }
 
-// RefusedBy says who keeps the job from running.
-func (j Job) RefusedBy(held *store.HeldError) string {
-	if j.Slots > 1 {
-		return fmt.Sprintf("all %d slots are taken; %s", j.Slots, display.RefusedBy(held))
+// RefusedBy says who keeps the job from running. err is a [*store.HeldError], or a [*ClosedError].
+func (j Job) RefusedBy(err error) string {
+	held, _ := errors.AsType[*store.HeldError](err)
+	text := display.RefusedBy(held)
+	if closed, ok := errors.AsType[*ClosedError](err); ok {
+		text = display.ClosedAfter(held.Lease, closed.Run)
 	}
-	return display.RefusedBy(held)
+	if j.Slots > 1 {
+		return fmt.Sprintf("all %d slots are taken; %s", j.Slots, text)
+	}
+	return text
 }
 
 // TTLLike returns the TTL with which a job survives the same outages as a lock of the library does with ttl. A job has

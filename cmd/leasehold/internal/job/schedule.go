@@ -97,6 +97,8 @@ func (c *command) recordByHand(end error, took time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), closeLimit)
 	defer cancel()
 	switch isJob, err := jobs.NewOperator(st, limits.MaxCall).RecordByHand(ctx, c.Name, run, c.startedAt); {
+	case err != nil && !isJob:
+		c.Notices.Tell("if %s is a job, its history lacks this run: %s", display.Quote(c.Name), c.Explain(err))
 	case err != nil:
 		c.Notices.Tell("the history of %s may lack this run: %s", display.Quote(c.Name), c.Explain(err))
 	case isJob:
@@ -105,7 +107,7 @@ func (c *command) recordByHand(end error, took time.Duration) {
 	c.hanging = ctx.Err() != nil
 }
 
-// explainRefusal returns a [*FailedError] for a refusal that would look as if the job was done, or still at work.
+// explainRefusal returns a [*ClosedError] if the history knows more than the row: how a run has ended, or that it has died.
 func (r *runner) explainRefusal(err error) error {
 	held, refused := errors.AsType[*store.HeldError](err)
 	st, readable := store.As[jobs.Store](r.store)
@@ -113,8 +115,8 @@ func (r *runner) explainRefusal(err error) error {
 		return err
 	}
 	history, _ := jobs.NewOperator(st, closeLimit).Read(context.Background(), held.Lease.Name) // without it, the refusal stays as it is
-	if run, ok := history.Behind(held.Lease); ok && run.Outcome != jobs.Succeeded && (held.Done() || run.Outcome != jobs.Running) {
-		return &FailedError{held, run}
+	if run, ok := history.Behind(held.Lease); ok && (held.Done() || run.Outcome != jobs.Running && run.Outcome != jobs.Succeeded) {
+		return &ClosedError{held, run}
 	}
 	return err
 }

@@ -4,6 +4,7 @@ package job
 
 import (
 	"context"
+	"iter"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/memory"
 )
 
 // schedule makes the job one with only --min-hold 30s.
@@ -115,5 +117,30 @@ func TestScheduledRunWaitsForTheStore(t *testing.T) {
 		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Before: func() { time.Sleep(6 * time.Second) }})
 		require.ErrorIs(t, r.runWith(&fakeProcess{}), store.ErrUnavailable)
 		time.Sleep(time.Minute) // the request returns
+	})
+}
+
+func TestWaitingRunDoesNotCallAFailedJobDone(t *testing.T) {
+	withRig(t, "the row does not tell the outcome", func(t *testing.T, r *rig) {
+		r.hold(store.FinishedOwner("web1/1"), 10*time.Second)
+		require.NoError(t, r.runWith(&fakeProcess{}))
+		assert.Contains(t, r.said.String(), `waiting: "job" is closed: the run of web1/1 ended at`)
+	})
+}
+
+// unlistable is a store whose records cannot be read.
+type unlistable struct{ *memory.Store }
+
+func (unlistable) Close() error { return nil }
+
+func (unlistable) List(context.Context, string) iter.Seq2[store.Lease, error] {
+	return func(yield func(store.Lease, error) bool) { yield(store.Lease{}, &store.UnavailableError{Op: "list"}) }
+}
+
+func TestRunByHandSaysThatItIsNotRecorded(t *testing.T) {
+	withRig(t, "the history cannot be read", func(t *testing.T, r *rig) {
+		r.Open = func(context.Context) (Store, error) { return unlistable{r.rows}, nil }
+		require.NoError(t, r.runWith(&fakeProcess{}))
+		assert.Contains(t, r.said.String(), `if "job" is a job, its history lacks this run`)
 	})
 }

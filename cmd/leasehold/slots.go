@@ -2,11 +2,41 @@ package main
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/internal/humanize"
+	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/store"
 )
+
+// furtherSlots returns the rows of a job's slots beyond the first n: those that are paused, and the names of the others.
+// It knows the slots that have a row, and those that the history tells of.
+func furtherSlots(ctx context.Context, st store.Inspector, name string, n int, history jobs.History) (paused []store.Lease, open []string) {
+	rows := map[int]store.Lease{}
+	for slot := range history.Slots(name) {
+		rows[slot+1] = store.Lease{}
+	}
+	for _, r := range history {
+		rows[humanize.SlotNumber(name, r.Name)] = store.Lease{}
+	}
+	for row, err := range readList(ctx, st, name+" (") {
+		if err == nil {
+			rows[humanize.SlotNumber(name, row.Name)] = row
+		}
+	}
+	for _, slot := range slices.Sorted(maps.Keys(rows)) {
+		switch {
+		case slot <= n:
+		case jobs.IsPause(rows[slot]):
+			paused = append(paused, rows[slot])
+		default:
+			open = append(open, humanize.SlotName(name, slot))
+		}
+	}
+	return paused, open
+}
 
 // showSlots says who holds the slots of a semaphore with this name, if there are any. first is the name's own row, or zero.
 func (a *app) showSlots(ctx context.Context, st store.Inspector, name string, first store.Lease) error {
