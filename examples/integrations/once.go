@@ -1,4 +1,4 @@
-// Package integrations uses leasehold with schedulers and migration tools. Copy what you need.
+// Package integrations uses leasehold with routers, gRPC, schedulers and migration tools. Copy what you need.
 //
 // Each scheduler has an interface for locks, but none of them can tell a job that its lock is lost. So prefer [Once],
 // which works with all of them: its context ends when the lock is lost.

@@ -16,8 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/examples/integrations/echogorm"
-	"github.com/aaravsoft/leasehold/examples/integrations/ginpgx"
+	"github.com/aaravsoft/leasehold/examples/integrations"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/mutex/mutexhttp"
 	"github.com/aaravsoft/leasehold/mutex/mutextest"
@@ -32,7 +31,7 @@ var routers = map[string]func(lock func(http.Handler) http.Handler, serve endpoi
 		gin.SetMode(gin.TestMode)
 		router := gin.New()
 		router.Use(gin.RecoveryWithWriter(nil))
-		router.POST("/accounts/:id", ginpgx.Adapt(lock), func(c *gin.Context) {
+		router.POST("/accounts/:id", integrations.AdaptGin(lock), func(c *gin.Context) {
 			if failure := serve(c.Writer, c.Request); failure != 0 {
 				c.Status(failure)
 			}
@@ -42,12 +41,12 @@ var routers = map[string]func(lock func(http.Handler) http.Handler, serve endpoi
 	"echo": func(lock func(http.Handler) http.Handler, serve endpoint) http.Handler {
 		router := echo.New()
 		router.Use(echomiddleware.Recover())
-		router.POST("/accounts/:id", func(c echo.Context) error {
+		router.POST("/accounts/:id", integrations.AdaptEcho(lock, func(c echo.Context) error {
 			if failure := serve(c.Response(), c.Request()); failure != 0 {
 				return echo.NewHTTPError(failure)
 			}
 			return nil
-		}, echogorm.Adapt(lock))
+		}))
 		return router
 	},
 	"chi": func(lock func(http.Handler) http.Handler, serve endpoint) http.Handler {
@@ -115,4 +114,23 @@ func TestRouters(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestEchoLoggerSeesTheStatusThatWasSent(t *testing.T) {
+	kit := mutextest.New(t, mutex.Config{})
+	lock := mutexhttp.Middleware(kit.Client, func(*http.Request) string { return "account/42" })
+	var logged int
+	router := echo.New()
+	router.Use(func(next echo.HandlerFunc) echo.HandlerFunc {
+		return func(c echo.Context) error {
+			defer func() { logged = c.Response().Status }()
+			return next(c)
+		}
+	})
+	router.POST("/pay", integrations.AdaptEcho(lock, func(c echo.Context) error {
+		kit.Lose("account/42")
+		return c.String(http.StatusOK, "paid")
+	}))
+	router.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/pay", nil))
+	assert.Equal(t, http.StatusServiceUnavailable, logged)
 }

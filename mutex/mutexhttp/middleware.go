@@ -23,8 +23,8 @@ const defaultWait = time.Second
 // the middleware, not inside it: it returns while its handler still runs, and that would release the lock.
 //
 // A request waits for the lock for a second at most, unless opts has a [mutex.WithWait]. If it does not get the lock,
-// [Error] answers. Otherwise the handler gets a request with the guard's context, and must stop when that ends. Reads of
-// the body then fail. The lock is released when the handler returns or panics.
+// [Error] answers, in plain text. Otherwise the handler gets a request with the guard's context, and must stop when that
+// ends. Reads of the body then fail. The lock is released when the handler returns or panics.
 //
 // The client gets 503, without a Retry-After, if
 //   - the lock is known to be lost before the answer has begun, whatever the handler writes;

@@ -1,5 +1,5 @@
 // Package echogorm is a service with echo and GORM. It has a lock for each account, and a transaction that commits only under
-// that lock.
+// that lock. DoTx takes the lock, so the service needs no middleware.
 package echogorm
 
 import (
@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/labstack/echo/v4"
 	"gorm.io/gorm"
@@ -30,9 +31,8 @@ type Wallet struct {
 
 // Routes returns the service.
 func (w Wallet) Routes() http.Handler {
-	perAccount := mutexhttp.Middleware(w.Locks, func(r *http.Request) string { return "account/" + r.PathValue("id") })
 	router := echo.New()
-	router.POST("/accounts/:id/pay", w.pay, Adapt(perAccount))
+	router.POST("/accounts/:id/pay", w.pay)
 	return router
 }
 
@@ -73,6 +73,6 @@ func (w Wallet) debit(ctx context.Context, id string, cents int64) (account Acco
 			return err
 		}
 		return w.Approve(ctx, id)
-	}, mutex.WithJoin())
+	}, mutex.WithWait(time.Second))
 	return account, err
 }

@@ -2,6 +2,7 @@ package echogorm
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -66,6 +67,7 @@ func TestPay(t *testing.T) {
 			test.trouble(kit, &w)
 			answer := pay(w)
 			assert.Equal(t, test.status, answer.Code)
+			assert.True(t, json.Valid(answer.Body.Bytes()), answer.Body.String())
 			assert.Equal(t, test.retry, answer.Header().Get("Retry-After") != "")
 			assert.Equal(t, test.cents, balance(t, w))
 		})

@@ -1,11 +1,12 @@
 // Package ginpgx is a service with gin and pgx. It has a lock for each account, and a transaction that commits only under
-// that lock.
+// that lock. DoTx takes the lock, so the service needs no middleware.
 package ginpgx
 
 import (
 	"context"
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/gin-gonic/gin"
 	"github.com/jackc/pgx/v5"
@@ -25,10 +26,9 @@ type Wallet struct {
 
 // Routes returns the service.
 func (w Wallet) Routes() http.Handler {
-	perAccount := mutexhttp.Middleware(w.Locks, func(r *http.Request) string { return "account/" + r.PathValue("id") })
 	router := gin.New()
 	router.Use(gin.Recovery())
-	router.POST("/accounts/:id/pay", Adapt(perAccount), w.pay)
+	router.POST("/accounts/:id/pay", w.pay)
 	return router
 }
 
@@ -48,7 +48,8 @@ func (w Wallet) pay(c *gin.Context) {
 	case errors.Is(err, errTooLow):
 		c.JSON(http.StatusPaymentRequired, gin.H{"error": errTooLow.Error()})
 	default:
-		c.JSON(mutexhttp.Status(c.Writer, c.Request, err), gin.H{"error": "the payment has failed"})
+		status := mutexhttp.Status(c.Writer, c.Request, err)
+		c.JSON(status, gin.H{"error": http.StatusText(status)}) // not "failed": after an unclear commit, it may be booked
 	}
 }
 
@@ -64,6 +65,6 @@ func (w Wallet) debit(ctx context.Context, id string, cents int64) (left int64, 
 			return err
 		}
 		return w.Approve(ctx, id)
-	}, mutex.WithJoin())
+	}, mutex.WithWait(time.Second))
 	return left, err
 }

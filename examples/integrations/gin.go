@@ -1,4 +1,4 @@
-package ginpgx
+package integrations
 
 import (
 	"net/http"
@@ -6,9 +6,9 @@ import (
 	"github.com/gin-gonic/gin"
 )
 
-// Adapt makes a middleware of gin from the result of mutexhttp.Middleware.
+// AdaptGin makes a middleware of gin from the result of mutexhttp.Middleware.
 // A middleware that turns c.Errors into a status must come after it, or the lock sees a success.
-func Adapt(lock func(http.Handler) http.Handler) gin.HandlerFunc {
+func AdaptGin(lock func(http.Handler) http.Handler) gin.HandlerFunc {
 	return func(c *gin.Context) {
 		for _, p := range c.Params {
 			c.Request.SetPathValue(p.Key, p.Value)
