@@ -6,8 +6,6 @@ import (
 	"strings"
 
 	mssqldb "github.com/microsoft/go-mssqldb"
-
-	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 
 // anyError is the number that Babelfish uses for PostgreSQL errors without a counterpart in SQL Server.
@@ -82,12 +80,8 @@ const released = `FROM ` + claimsToRelease + ` WHERE LeaseName {= c.n} AND {expi
 // them. Each session has a parser of its own, which is slow when it first meets a kind of statement. That is most of
 // what a new session costs there, and a ping does not show it.
 func warmParser(ctx context.Context, conn *sql.Conn) error {
-	rows, err := conn.QueryContext(ctx, `SELECT `+variantSQL+` WHERE 1 = @p1;`, 1) //nolint:rowserrcheck // Drain checks it
-	if err != nil {
-		return err
-	}
 	var property sql.NullString
-	err = sqlpool.Drain(rows, func() {}, func(rows *sql.Rows) error { return rows.Scan(&property) })
+	err := selectOne(ctx, conn, &property, `SELECT `+variantSQL+` WHERE 1 = @p1;`, 1)
 	d := variantOf(property.String)
 	if err != nil || !d.compilesAnew {
 		return err

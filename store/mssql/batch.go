@@ -3,6 +3,7 @@ package mssql
 import (
 	"context"
 	"database/sql"
+	"regexp"
 	"strings"
 	"time"
 
@@ -17,7 +18,7 @@ func (p *pool) texts(ctx context.Context, priority sqlpool.Priority) (*batches, 
 	}
 	var collation, property sql.NullString
 	err := p.Query(ctx, sqlpool.Call{Op: "read the collation of the names", Priority: priority, SQL: collationSQL, Args: []any{nvarchar(p.table.String())}},
-		func() {}, func(rows *sql.Rows) error { return rows.Scan(&collation, &property) })
+		func() {}, sqlpool.Into(&collation, &property))
 	if err != nil {
 		return nil, err
 	}
@@ -41,12 +42,11 @@ func (p *pool) seek(ctx context.Context, s *seeking, wait time.Duration, c sqlpo
 	return p.Query(ctx, c, begin, scan)
 }
 
+var collationName = regexp.MustCompile(`^\w+$`)
+
 // checkCollation makes sure that only the name of a collation gets into a statement.
 func checkCollation(t table, name string) error {
-	plain := strings.IndexFunc(name, func(r rune) bool {
-		return r != '_' && (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z')
-	}) < 0
-	if name == "" || !plain {
+	if !collationName.MatchString(name) {
 		return &store.MisconfiguredError{Remedy: strings.ReplaceAll(noTable, "{table}", t.String())}
 	}
 	return nil

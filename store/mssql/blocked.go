@@ -51,7 +51,7 @@ func (s *Store) findBlock(ctx context.Context, name string) (_ *servererr.Blocke
 	read := func(statement string, into *string) error {
 		texts := s.table.text(statement)
 		return s.pool.Query(ctx, sqlpool.Call{Op: "look for open transactions", Cancel: true, SQL: texts.within(time.Second / 2), Args: []any{nvarchar(name)}},
-			func() {}, func(rows *sql.Rows) error { return rows.Scan(into) })
+			func() {}, sqlpool.Into(into))
 	}
 	if name == "" {
 		err = read(skippedSQL, &name)

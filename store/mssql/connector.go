@@ -13,6 +13,8 @@ import (
 
 	mssqldb "github.com/microsoft/go-mssqldb"
 	"github.com/microsoft/go-mssqldb/msdsn"
+
+	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
 const (
@@ -31,7 +33,7 @@ const (
 type connector struct {
 	login     func(context.Context, *sockets) (driver.Conn, error)
 	base      driver.Connector // for Driver
-	dialer    mssqldb.Dialer   // nil: the default
+	dialer    mssqldb.Dialer
 	dialLimit time.Duration
 	readLimit time.Duration
 
@@ -39,13 +41,10 @@ type connector struct {
 	logins registry[*sockets] // the running logins
 }
 
-var (
-	_ driver.Connector = (*connector)(nil)
-	_ io.Closer        = (*connector)(nil)
-)
+var _ io.Closer = (*connector)(nil)
 
 func newConnector(base driver.Connector, login func(context.Context, *sockets) (driver.Conn, error)) *connector {
-	return &connector{login: login, base: base, dialLimit: dialLimit, readLimit: readLimit}
+	return &connector{login: login, base: base, dialer: dial.Dialer(), dialLimit: dialLimit, readLimit: readLimit}
 }
 
 // limitBy takes the time limits that a connection string sets.
@@ -74,15 +73,14 @@ func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 		_ = conn.Close() // the login succeeded just when the limit was reached
 		err = context.Cause(ctx)
 	}
-	if err != nil {
-		sockets.close() // the driver may have left some open
-	}
-	switch {
-	case err == nil:
+	if err == nil {
 		if own, ok := conn.(*mssqldb.Conn); ok {
 			conn = &connection{own, sockets, usages{}}
 		}
 		return conn, nil
+	}
+	sockets.close() // the driver may have left some open
+	switch {
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("%w: %w", context.Cause(ctx), err)
 	case sockets.sound():

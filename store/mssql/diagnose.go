@@ -42,9 +42,8 @@ func (s *Store) Diagnose(ctx context.Context) []store.Finding { return s.server.
 // Describe implements [server.Node].
 func (p *pool) Describe(ctx context.Context) (n server.Description, err error) {
 	var version, edition, database, login string
-	err = p.Query(ctx, sqlpool.Call{Op: "first query", Cancel: true, SQL: nodeSQL, Args: []any{nvarchar("")}}, func() {}, func(rows *sql.Rows) error {
-		return rows.Scan(&n.Name, &version, &edition, &database, &login, &n.Replica, &n.Now)
-	})
+	err = p.Query(ctx, sqlpool.Call{Op: "first query", Cancel: true, SQL: nodeSQL, Args: []any{nvarchar("")}}, func() {},
+		sqlpool.Into(&n.Name, &version, &edition, &database, &login, &n.Replica, &n.Now))
 	f := &n.Connection
 	f.Check, f.Found = "connection", fmt.Sprintf("%s, SQL Server %s, %s, database %s as %s", n.Name, version, edition, database, login)
 	f.Remedy = adviseOnDatabase(database)
@@ -73,24 +72,15 @@ func (a *address) unverified() bool {
 
 // encryption checks whether the last request was encrypted. It cannot check this in a pool of the application.
 func (s *Store) encryption(ctx context.Context) (list []store.Finding) {
-	f := store.Finding{Check: "encryption", Found: "requests are encrypted"}
+	const remedy = "put encrypt=true into the URL"
 	_ = s.pool.Use(ctx, "check the encryption", func(conn *sql.Conn) error {
-		c := connectionOf(conn)
-		if c == nil {
-			return nil
-		}
-		switch encrypted := c.sockets.encrypted(); {
-		case encrypted && s.unverified: // a server that demands encryption is hardly local, even if a tunnel to it is
-			f.Found += ", but the server's certificate is not checked"
-			f.Remedy = "put encrypt=true into the URL"
-		case encrypted:
-		case c.sockets.local():
-			f.Found = "the connection stays on this machine"
+		switch c := connectionOf(conn); {
+		case c == nil:
+		case c.sockets.encrypted(): // a server that demands encryption is hardly local, even if a tunnel to it is
+			list = server.Privacy{Encrypted: true, Verified: !s.unverified}.Findings(remedy)
 		default:
-			f.Found = "requests are not encrypted"
-			f.Remedy = "put encrypt=true into the URL, unless the network is trusted"
+			list = server.Privacy{Local: c.sockets.local()}.Findings(remedy + ", unless the network is trusted")
 		}
-		list = append(list, f)
 		return nil
 	})
 	return list
@@ -109,7 +99,7 @@ func (s *Store) missingPermissions(ctx context.Context) (missing []string, err e
 		return nil, fmt.Errorf("%w: the server cannot tell them for so long a name", server.ErrNotChecked)
 	}
 	var has [4]sql.NullBool
-	err = s.look(ctx, permissionsSQL, func(rows *sql.Rows) error { return rows.Scan(&has[0], &has[1], &has[2], &has[3]) })
+	err = s.look(ctx, permissionsSQL, sqlpool.Into(&has[0], &has[1], &has[2], &has[3]))
 	for i, name := range [...]string{"SELECT", "INSERT", "UPDATE", "DELETE"} {
 		if !has[i].Bool {
 			missing = append(missing, name)
@@ -155,7 +145,7 @@ func (s *Store) diagnoseSettings(ctx context.Context) []store.Finding {
 // database's.
 func (s *Store) collation(ctx context.Context, set settings) store.Finding {
 	names := set.collation
-	if err := s.look(ctx, collationSQL, func(rows *sql.Rows) error { return rows.Scan(&names, new(sql.NullString)) }); err != nil && !errors.Is(err, sqlpool.ErrNoAnswer) {
+	if err := s.look(ctx, collationSQL, sqlpool.Into(&names, new(sql.NullString))); err != nil && !errors.Is(err, sqlpool.ErrNoAnswer) {
 		return servererr.FailedCheck("collation", err)
 	}
 	f := store.Finding{Check: "collation", Found: cmp.Or(names.String, "unknown")}

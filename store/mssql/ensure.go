@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -75,14 +76,20 @@ func (s *Store) examineTable(ctx context.Context) (exists bool, wrong []string, 
 		return false, nil, err
 	}
 	wrong = compare(columns)
-	for _, check := range []func(context.Context) ([]string, error){s.checkKey, s.checkTriggers} {
-		found, err := check(ctx)
-		if err != nil {
-			return true, nil, err
-		}
-		wrong = append(wrong, found...)
+	keyed, err := s.hasKey(ctx)
+	if err != nil {
+		return true, nil, err
 	}
-	return true, wrong, nil
+	if !keyed {
+		wrong = append(wrong, "LeaseName alone must be the primary key: without it a name can have two holders")
+	}
+	err = s.look(ctx, triggersSQL, func(rows *sql.Rows) error {
+		var name string
+		err := rows.Scan(&name)
+		wrong = append(wrong, fmt.Sprintf("trigger %q replaces a statement (INSTEAD OF)", name))
+		return err
+	})
+	return true, wrong, err
 }
 
 // look reads catalog rows about the table.
@@ -152,7 +159,8 @@ func compare(columns []column) (wrong []string) {
 	return wrong
 }
 
-func (s *Store) checkKey(ctx context.Context) ([]string, error) {
+// hasKey reports whether a unique index has LeaseName as its only column.
+func (s *Store) hasKey(ctx context.Context) (bool, error) {
 	keys := map[int][]string{}
 	err := s.look(ctx, keysSQL, func(rows *sql.Rows) error {
 		var index int
@@ -161,25 +169,8 @@ func (s *Store) checkKey(ctx context.Context) ([]string, error) {
 		keys[index] = append(keys[index], name)
 		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	for _, columns := range keys {
-		if len(columns) == 1 && strings.EqualFold(columns[0], "LeaseName") {
-			return nil, nil
-		}
-	}
-	return []string{"LeaseName alone must be the primary key: without it a name can have two holders"}, nil
-}
-
-func (s *Store) checkTriggers(ctx context.Context) (wrong []string, err error) {
-	err = s.look(ctx, triggersSQL, func(rows *sql.Rows) error {
-		var name string
-		err := rows.Scan(&name)
-		wrong = append(wrong, fmt.Sprintf("trigger %q replaces a statement (INSTEAD OF)", name))
-		return err
-	})
-	return wrong, err
+	isName := func(key []string) bool { return len(key) == 1 && strings.EqualFold(key[0], "LeaseName") }
+	return slices.ContainsFunc(slices.Collect(maps.Values(keys)), isName), err
 }
 
 // settings are the settings of the database.
@@ -191,9 +182,7 @@ type settings struct {
 }
 
 func (s *Store) readSettings(ctx context.Context) (set settings, err error) {
-	err = s.look(ctx, databaseSQL, func(rows *sql.Rows) error {
-		return rows.Scan(&set.level, &set.durability, &set.collation, &set.rowVersions, &set.snapshot, &set.babelfish)
-	})
+	err = s.look(ctx, databaseSQL, sqlpool.Into(&set.level, &set.durability, &set.collation, &set.rowVersions, &set.snapshot, &set.babelfish))
 	return set, err
 }
 

@@ -14,14 +14,14 @@ import (
 // The sources are Microsoft's pages "Database Engine events and errors" and, for Azure SQL, "Troubleshoot connectivity
 // issues and other errors".
 var meanings = [...]struct {
-	numbers set
+	numbers numbers
 	servererr.Meaning
 }{
-	{numbers(42119), servererr.Wrong("the database has used up its free amount of this month, and is paused until the next one: " +
+	{numbers{42119}, servererr.Wrong("the database has used up its free amount of this month, and is paused until the next one: " +
 		"allow charges for more (Azure portal, Compute + storage)")},
 
 	// Outages.
-	{numbers(
+	{numbers{
 		40613, 40197, 40143, 40540, 40166, 40020, 42108, 42109, 49802, 49977, 49983, // Azure: moving, failing over, resuming
 		40627, 40640, 40671, // Azure: an operation on the server is in progress; trouble of the gateway
 		40549, 40550, 40551, 40552, 40553, // Azure: the session has used too much
@@ -30,64 +30,64 @@ var meanings = [...]struct {
 		983, 988, 3948, 3949, 4221, // a replica changes its role, or has no quorum
 		17142, 17197, 18401, 6005, 17187, 17188, // starting or stopping
 		701, 802, 1204, 8645, 8651, 9001, // no memory, no locks, no log
-	), servererr.Meaning{}},
+	}, servererr.Meaning{}},
 
 	// The server is overloaded, or this client sends too many requests. Microsoft advises a pause of 5 s after every
 	// outage, and 40501 asks for 10 s. A held lock cannot afford that, so only these errors get a pause.
-	{numbers(40501, 10928, 10929, 10930, 10936, 40635, 40642, 40648, 40675, 40903, 45168, 45169, 49918, 49919, 49920),
+	{numbers{40501, 10928, 10929, 10930, 10936, 40635, 40642, 40648, 40675, 40903, 45168, 45169, 49918, 49919, 49920},
 		servererr.Meaning{Pause: 5 * time.Second}},
 
 	// An outage or a wrong configuration.
-	{numbers(976, 982), servererr.TransientOr(failingOver, "this node is a secondary that cannot be read: connect to the primary, and give each "+
+	{numbers{976, 982}, servererr.TransientOr(failingOver, "this node is a secondary that cannot be read: connect to the primary, and give each "+
 		"replica SECONDARY_ROLE (ALLOW_CONNECTIONS = READ_ONLY), which a Basic availability group does not offer, or resume its data movement")},
-	{numbers(978), servererr.TransientOr(failingOver, "this node is a secondary that needs read intent: connect to the primary, and give "+
+	{numbers{978}, servererr.TransientOr(failingOver, "this node is a secondary that needs read intent: connect to the primary, and give "+
 		"each replica's address ApplicationIntent=ReadOnly")},
-	{numbers(979), servererr.TransientOr(failingOver, "this node is a primary that refuses read intent: give it PRIMARY_ROLE (ALLOW_CONNECTIONS = ALL)")},
-	{numbers(3906), servererr.TransientOr(failingOver, "the database is read-only: connect to the primary, without ApplicationIntent=ReadOnly")},
-	{numbers(4060, 4061, 4063, 911), servererr.TransientOr(starting, "the database does not exist, or this login has no user in it: check its name, or create the user")},
-	{numbers(4062, 4064), servererr.TransientOr(starting, "this login must not use its default database: name another one with database=NAME")},
-	{numbers(9002), servererr.TransientOr("a backup or the end of a transaction may free the log soon", "the transaction log is full: back it up, or let it grow")},
-	{numbers(17892), servererr.TransientOr("this login may have too many sessions at the moment", "a logon trigger refuses this login: see the server's error log")},
+	{numbers{979}, servererr.TransientOr(failingOver, "this node is a primary that refuses read intent: give it PRIMARY_ROLE (ALLOW_CONNECTIONS = ALL)")},
+	{numbers{3906}, servererr.TransientOr(failingOver, "the database is read-only: connect to the primary, without ApplicationIntent=ReadOnly")},
+	{numbers{4060, 4061, 4063, 911}, servererr.TransientOr(starting, "the database does not exist, or this login has no user in it: check its name, or create the user")},
+	{numbers{4062, 4064}, servererr.TransientOr(starting, "this login must not use its default database: name another one with database=NAME")},
+	{numbers{9002}, servererr.TransientOr("a backup or the end of a transaction may free the log soon", "the transaction log is full: back it up, or let it grow")},
+	{numbers{17892}, servererr.TransientOr("this login may have too many sessions at the moment", "a logon trigger refuses this login: see the server's error log")},
 
 	{contention, servererr.Meaning{Kind: servererr.Contention}},
 
 	// The server does not accept this client.
-	{numbers(916), refused("this login must not use the database: create a user for it there, or name another database")},
-	{numbers(40615), refused("the firewall of the server does not let this address in: add a rule for it, which can take five minutes to have an effect")},
-	{numbers(40914), refused("the server does not accept connections from this virtual network: add a virtual network rule for the subnet")},
-	{numbers(42101, 47073), refused("the server does not accept connections from the public network: connect through its private endpoint, " +
+	{numbers{916}, refused("this login must not use the database: create a user for it there, or name another database")},
+	{numbers{40615}, refused("the firewall of the server does not let this address in: add a rule for it, which can take five minutes to have an effect")},
+	{numbers{40914}, refused("the server does not accept connections from this virtual network: add a virtual network rule for the subnet")},
+	{numbers{42101, 47073}, refused("the server does not accept connections from the public network: connect through its private endpoint, " +
 		"or allow public access")},
-	{numbers(47072), refused("the server asks for a newer version of TLS than the connection has: check the parameter tlsmin, and what is between " +
+	{numbers{47072}, refused("the server asks for a newer version of TLS than the connection has: check the parameter tlsmin, and what is between " +
 		"this client and the server")},
-	{numbers(40531, 40532), refused("the gateway does not know the server: check its name in the connection string (NAME.database.windows.net), " +
+	{numbers{40531, 40532}, refused("the gateway does not know the server: check its name in the connection string (NAME.database.windows.net), " +
 		"or log in as USER@NAME")},
-	{numbers(40852), refused("the database accepts only secure connection strings: name the server NAME.database.secure.windows.net")},
-	{numbers(18456, 18452, 18470, 18486, 18487, 18488, 40607, 40620),
+	{numbers{40852}, refused("the database accepts only secure connection strings: name the server NAME.database.secure.windows.net")},
+	{numbers{18456, 18452, 18470, 18486, 18487, 18488, 40607, 40620},
 		refused("the server has refused the login: check user, password, and whether the login is disabled, locked or expired")},
 
 	// Wrong configurations.
-	{numbers(208), servererr.Wrong(noTable)},
-	{numbers(229, 230, 262, 297, 300, 371, 2760, 15247), servererr.Wrong("this login lacks a permission (SELECT, INSERT, UPDATE and DELETE on {table}; " +
+	{numbers{208}, servererr.Wrong(noTable)},
+	{numbers{229, 230, 262, 297, 300, 371, 2760, 15247}, servererr.Wrong("this login lacks a permission (SELECT, INSERT, UPDATE and DELETE on {table}; " +
 		"also CREATE TABLE if EnsureSchema is to create it): grant them with the script of Grants (leasehold schema --grant PRINCIPAL)")},
-	{numbers(40544, 1132, 1101, 1105), servererr.Wrong("the database has reached the size that it may have: delete something, let its files grow, or raise its quota")},
-	{numbers(652, 667, 8653, 8655), servererr.Wrong("{table} has a disabled index, or is in a filegroup that is read-only or offline: rebuild the index, " +
+	{numbers{40544, 1132, 1101, 1105}, servererr.Wrong("the database has reached the size that it may have: delete something, let its files grow, or raise its quota")},
+	{numbers{652, 667, 8653, 8655}, servererr.Wrong("{table} has a disabled index, or is in a filegroup that is read-only or offline: rebuild the index, " +
 		"or change the filegroup")},
-	{numbers(33504), servererr.Wrong("row-level security refuses a row of {table}: take the table out of the security policy")},
-	{numbers(37359), servererr.Wrong("{table} is an append-only ledger table: keep the leases in a table whose rows can be changed")},
-	{numbers(1934), servererr.Wrong("a filtered index, a computed column or an indexed view on {table} needs other SET options than the session has: " +
+	{numbers{33504}, servererr.Wrong("row-level security refuses a row of {table}: take the table out of the security policy")},
+	{numbers{37359}, servererr.Wrong("{table} is an append-only ledger table: keep the leases in a table whose rows can be changed")},
+	{numbers{1934}, servererr.Wrong("a filtered index, a computed column or an indexed view on {table} needs other SET options than the session has: " +
 		"drop it, or correct the server's user options")},
-	{numbers(217, 512, 524, 3609, 3616, 3991, 3992, 3993), servererr.Wrong("a trigger on {table} fails, returns rows or ends the transaction: correct it, or drop it")},
-	{numbers(102, 105, 137, 156, 195, 201, 319, 2812, 8144, 8145, 8178, 8003, 15151, 40133, 40510, 40511, 40512, 40514, 40517),
+	{numbers{217, 512, 524, 3609, 3616, 3991, 3992, 3993}, servererr.Wrong("a trigger on {table} fails, returns rows or ends the transaction: correct it, or drop it")},
+	{numbers{102, 105, 137, 156, 195, 201, 319, 2812, 8144, 8145, 8178, 8003, 15151, 40133, 40510, 40511, 40512, 40514, 40517},
 		servererr.Wrong("this server does not understand a statement of leasehold, which needs SQL Server 2016 or later, with a compatibility level " +
 			"of at least 130, or Azure SQL; if it has that, please report the error")},
 	{hints, servererr.Wrong(notOurTable)},
-	{numbers(
+	{numbers{
 		206, 207, 209, 213, 241, 242, 245, 257, 271, 402, 468, 8152, 2628, 8114, 8115, 8134, // columns and types
 		334, 515, 547, 550, 1785, 4140, // constraints, triggers and views
 		10794, 33299, // a memory-optimized table, an encrypted column
 		1750, 1779, 1801, 1913, 2714, 2759, // definitions
 		ofUsers,
-	), servererr.Wrong(notOurTable)},
+	}, servererr.Wrong(notOurTable)},
 
 	// Usually the consequence of an error above.
 	{brokenTransaction, servererr.TransientOr("the server may have interrupted the transaction", notOurTable)},
@@ -144,7 +144,7 @@ const (
 )
 
 // contention: other sessions were in the way. The statement can be repeated at once.
-var contention = numbers(
+var contention = numbers{
 	1205, // chosen as the victim of a deadlock
 	lockTimeout,
 	3960, 3961, 3966, // snapshot conflict
@@ -155,30 +155,23 @@ var contention = numbers(
 	13535,                             // system versioning: a later transaction has changed the row first
 	41301, 41302, 41305, 41325, 41839, // conflicts in memory-optimized tables
 	busyCreating, // thrown by schemaSQL
-)
+}
 
 // brokenTransaction: a transaction has not ended as the batch meant it to, and may still hold its locks.
-var brokenTransaction = numbers(266, 3902, 3903, 3930, 3971, 3998)
+var brokenTransaction = numbers{266, 3902, 3903, 3930, 3971, 3998}
 
 // duplicates: another session has inserted a row with the same key.
-var duplicates = numbers(2627, 2601)
+var duplicates = numbers{2627, 2601}
 
 // collations: two texts with different collations were compared.
-var collations = numbers(468)
+var collations = numbers{468}
 
 // hints: the server does not accept the hints of a statement. It accepts the statement without them.
-var hints = numbers(
+var hints = numbers{
 	321, 1047, 1065, 10724, // unknown hints, or hints that cannot be combined
 	650, 651, // READPAST under this isolation level, ROWLOCK on this table
 	8622, // no plan is possible with them
-)
-
-type set map[int32]struct{}
-
-func numbers(list ...int32) set {
-	s := set{}
-	for _, n := range list {
-		s[n] = struct{}{}
-	}
-	return s
 }
+
+// numbers are numbers of errors.
+type numbers []int32

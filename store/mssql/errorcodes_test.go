@@ -133,7 +133,7 @@ func TestNumbers(t *testing.T) {
 		})
 	}
 	for _, m := range meanings {
-		for n := range m.numbers {
+		for _, n := range m.numbers {
 			assert.Contains(t, once, n, "this number is missing in this test")
 		}
 	}

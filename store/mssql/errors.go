@@ -1,12 +1,12 @@
 package mssql
 
 import (
-	"context"
 	"database/sql/driver"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 
 	mssqldb "github.com/microsoft/go-mssqldb"
@@ -14,22 +14,14 @@ import (
 	"github.com/aaravsoft/leasehold/internal/servererr"
 )
 
-// classify returns the error of a call with its class. The server's own error stays reachable.
-// sent says that a connection got the batch. mayBeOutage is the answer of [servererr.History.Failed].
-func classify(ctx context.Context, op string, sent, mayBeOutage bool, t table, err error) error {
-	return meaningOf(err).Classify(ctx, servererr.Failure{Op: op, Table: t.String(), Unclear: sent, MayBeOutage: mayBeOutage, Err: err})
-}
-
 // meaningOf looks an error up in the tables.
 func meaningOf(err error) servererr.Meaning {
 	if oldDriverName(err) {
 		return servererr.Wrong(`the application's pool does not know parameters such as @p1: open it with the driver name "sqlserver", not "mssql"`)
 	}
 	reported := all(err)
-	for _, row := range meanings {
-		if reported.has(row.numbers) {
-			return row.Meaning
-		}
+	if meaning, known := reported.meaning(); known {
+		return meaning
 	}
 	if _, handshake := errors.AsType[*handshakeError](err); !handshake || len(reported) > 0 || transport(err) {
 		if hungUpInHandshake(err) {
@@ -62,44 +54,41 @@ func oldDriverName(err error) bool {
 	return false
 }
 
-// reported are the numbers of all errors in an answer. The important one may be at any position.
-type reported []int32
-
-func all(err error) (list reported) {
-	var answer mssqldb.Error
-	if !errors.As(err, &answer) {
-		return nil
-	}
-	list = append(list, number(answer))
-	for _, one := range answer.All {
-		list = append(list, number(one))
+// all returns the numbers of all errors in an answer. The important one may be at any position.
+func all(err error) (list numbers) {
+	if answer, ok := errors.AsType[mssqldb.Error](err); ok {
+		for _, one := range append([]mssqldb.Error{answer}, answer.All...) {
+			list = append(list, number(one))
+		}
 	}
 	return list
 }
 
-func (r reported) has(of set) bool {
-	for _, n := range r {
+func (reported numbers) has(of numbers) bool {
+	return slices.ContainsFunc(reported, func(n int32) bool {
 		if n != busyCreating {
 			n = min(n, ofUsers)
 		}
-		if _, ok := of[n]; ok {
-			return true
+		return slices.Contains(of, n)
+	})
+}
+
+// meaning returns that of the first row of the table that has one of the numbers.
+func (reported numbers) meaning() (_ servererr.Meaning, known bool) {
+	for _, row := range meanings {
+		if reported.has(row.numbers) {
+			return row.Meaning, true
 		}
 	}
-	return false
+	return servererr.Meaning{}, false
 }
 
 // unknown reports whether the server has refused a statement with errors that are not in the table. A severity above 16
 // is trouble of the server itself, and does not count.
 func unknown(err error) bool {
-	reported := all(err)
-	for _, row := range meanings {
-		if reported.has(row.numbers) {
-			return false
-		}
-	}
+	_, known := all(err).meaning()
 	answer, ok := errors.AsType[mssqldb.Error](err)
-	return ok && answer.Class <= 16 && !transport(err)
+	return ok && !known && answer.Class <= 16 && !transport(err)
 }
 
 // mayBeOneClaim reports whether a shared statement has failed for a reason that need not concern all of
@@ -126,9 +115,6 @@ func spoilt(err error) bool {
 
 // transport reports whether the connection itself has failed.
 func transport(err error) bool {
-	var network net.Error
-	var stream mssqldb.StreamError
-	var server mssqldb.ServerError
-	return errors.As(err, &network) || errors.As(err, &stream) || errors.As(err, &server) || errors.Is(err, driver.ErrBadConn) ||
-		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed)
+	return errors.As(err, new(net.Error)) || errors.As(err, new(mssqldb.StreamError)) || errors.As(err, new(mssqldb.ServerError)) ||
+		errors.Is(err, driver.ErrBadConn) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed)
 }

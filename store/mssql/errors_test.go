@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
@@ -83,4 +84,9 @@ func TestConnectionErrors(t *testing.T) {
 			assert.ErrorIs(t, got, store.ErrUnclear)
 		}
 	})
+}
+
+// classify returns the error of a call with its class, as the pool does.
+func classify(ctx context.Context, op string, sent, mayBeOutage bool, t table, err error) error {
+	return meaningOf(err).Classify(ctx, servererr.Failure{Op: op, Table: t.String(), Unclear: sent, MayBeOutage: mayBeOutage, Err: err})
 }

@@ -11,9 +11,9 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/internal/link"
+	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/server"
-	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 
 // fenceSQL returns the number of matching rows, or one of these.
@@ -54,7 +54,7 @@ func (s *Store) Fence(ctx context.Context, tx any, grant store.Lease) error {
 	switch {
 	case errors.Is(err, store.ErrUnavailable):
 		return err
-	case errors.As(err, &reported) && all(err).has(numbers(208)):
+	case errors.As(err, &reported) && all(err).has(numbers{208}):
 		return s.server.Elsewhere()
 	case errors.Is(err, sql.ErrTxDone):
 		return server.ErrEnded
@@ -64,7 +64,7 @@ func (s *Store) Fence(ctx context.Context, tx any, grant store.Lease) error {
 	case err != nil && ctx.Err() == nil && !transport(err) && all(err) == nil && !oldDriverName(err):
 		return server.Foreign("SQL Server", err)
 	case err != nil:
-		return classify(ctx, "fence", false, true, s.table, err)
+		return meaningOf(err).Classify(ctx, servererr.Failure{Op: "fence", Table: s.table.String(), MayBeOutage: true, Err: err})
 	case found == fenceSnapshot:
 		return fmt.Errorf("%w transaction: under SNAPSHOT isolation the check fails after each renewal of the lease: begin it with READ COMMITTED", store.ErrInvalid)
 	case found > 0:
@@ -72,9 +72,6 @@ func (s *Store) Fence(ctx context.Context, tx any, grant store.Lease) error {
 	}
 	return server.Verdict(ctx, s, grant, s.server.Elsewhere())
 }
-
-// maxFence is how long Fence waits for an answer.
-const maxFence = limits.MaxCall
 
 // check sends the statement. If the transaction has a query whose rows are neither read nor closed, the driver waits for
 // ever, whatever the context says. The goroutine and the connection are lost then. So a harmless statement comes first:
@@ -86,22 +83,17 @@ func (s *Store) check(ctx context.Context, tx transaction, grant store.Lease) (i
 	}
 	answers := make(chan answer, 1)
 	go func() {
-		if _, err := tx.ExecContext(ctx, `SELECT 1`); err != nil {
-			answers <- answer{err: err}
-			return
-		}
 		var a answer
-		rows, err := tx.QueryContext(ctx, s.sql.fence.within(longestWait), nvarchar(grant.Name), nvarchar(grant.Owner), grant.Acquired) //nolint:rowserrcheck // Drain does
-		if a.err = err; err == nil {
-			a.err = sqlpool.Drain(rows, func() {}, func(rows *sql.Rows) error { return rows.Scan(&a.found) })
+		if _, a.err = tx.ExecContext(ctx, `SELECT 1`); a.err == nil {
+			a.err = selectOne(ctx, tx, &a.found, s.sql.fence.within(longestWait), nvarchar(grant.Name), nvarchar(grant.Owner), grant.Acquired)
 		}
 		answers <- a
 	}()
 	select {
 	case a := <-answers:
 		return a.found, a.err
-	case <-time.After(maxFence):
-		return 0, &store.UnavailableError{Op: "fence", Err: fmt.Errorf("no answer for %v: if the transaction has a query whose rows are still open, close them", maxFence)}
+	case <-time.After(limits.MaxCall):
+		return 0, &store.UnavailableError{Op: "fence", Err: fmt.Errorf("no answer for %v: if the transaction has a query whose rows are still open, close them", limits.MaxCall)}
 	}
 }
 
@@ -109,11 +101,11 @@ func (s *Store) check(ctx context.Context, tx transaction, grant store.Lease) (i
 type txDialect = link.Private[link.Dialect]
 
 // commitRefusals are the errors of a commit that was rolled back.
-var commitRefusals = numbers(
+var commitRefusals = numbers{
 	1205,            // a deadlock
 	3930,            // an earlier error has made the transaction uncommittable
 	547, 2601, 2627, // constraints
 	3960, 41301, 41302, 41305, 41325, // conflicts of snapshots, and in memory-optimized tables
-)
+}
 
 func refusedCommit(err error) bool { return all(err).has(commitRefusals) && !transport(err) }

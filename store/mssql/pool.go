@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"sync/atomic"
-	"time"
 
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
@@ -56,11 +55,4 @@ func resetIfNeeded(ctx context.Context, conn *sql.Conn, failed bool) error {
 		}
 		return nil
 	})
-}
-
-func roundTrip(conn *sql.Conn) time.Duration {
-	if c := connectionOf(conn); c != nil {
-		return c.sockets.roundTrip()
-	}
-	return 0
 }

@@ -53,13 +53,12 @@ func (s *Store) renew(ctx context.Context, c store.Claim) store.Result {
 
 // renewed returns the result of a renewal of c that was answered with this row.
 func (a *answer) renewed(c store.Claim) store.Result {
-	own := a.found && a.lease.Owner == c.Owner
 	switch {
 	case a.code < 0:
 		return store.Result{Err: &store.UnavailableError{Op: "renew", Unclear: true, Busy: true, Err: sqlpool.ErrLocked}}
 	case a.code == 1:
 		return store.Result{Lease: a.lease}
-	case own && a.lease.Left > 0: // a late Acquire of the same owner has inserted the row
+	case a.lease.Owner == c.Owner && a.lease.Left > 0: // a late Acquire of the same owner has inserted the row
 		return store.Result{Err: overtaken("renew")}
 	}
 	return store.Result{Lease: a.lease, Err: store.Lost(c, a.lease)}

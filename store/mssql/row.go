@@ -15,7 +15,6 @@ type answer struct {
 	code  int64
 	now   time.Time
 	lease store.Lease
-	found bool
 }
 
 // scan reads a row. Columns after those of the table go into more.
@@ -26,7 +25,6 @@ func (a *answer) scan(rows *sql.Rows, more ...any) error {
 	if err := rows.Scan(append(into[:8], more...)...); err != nil {
 		return err
 	}
-	a.found = true
 	l.Metadata = metadata.String
 	l.Acquired, l.Renewed, l.Expires = l.Acquired.UTC(), l.Renewed.UTC(), l.Expires.UTC()
 	l.Left = max(0, l.Expires.Sub(a.now))
@@ -52,4 +50,13 @@ func version(b []byte) uint64 {
 func (s *Store) ask(ctx context.Context, c sqlpool.Call) (row answer, err error) {
 	err = s.pool.Query(ctx, c, func() { row = answer{} }, func(rows *sql.Rows) error { return row.scan(rows) })
 	return row, err
+}
+
+// selectOne reads one value on a given session, past the pool.
+func selectOne(ctx context.Context, session transaction, into any, statement string, args ...any) error {
+	rows, err := session.QueryContext(ctx, statement, args...) //nolint:rowserrcheck // Drain checks it
+	if err != nil {
+		return err
+	}
+	return sqlpool.Drain(rows, func() {}, sqlpool.Into(into))
 }

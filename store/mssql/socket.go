@@ -15,8 +15,6 @@ import (
 	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
-var _ driver.ConnPrepareContext = (*connection)(nil)
-
 // sockets are the sockets of one login. There are several if the host has several addresses, or if the server
 // redirects.
 type sockets struct {
@@ -36,11 +34,7 @@ func (s *sockets) DialContext(ctx context.Context, network, address string) (net
 	c := s.connector
 	ctx, cancel := context.WithTimeout(ctx, c.dialLimit)
 	defer cancel()
-	dialer := c.dialer
-	if dialer == nil {
-		dialer = dial.Dialer()
-	}
-	conn, err := dialer.DialContext(ctx, network, address)
+	conn, err := c.dialer.DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
@@ -100,32 +94,25 @@ func (c *connection) ResetSession(ctx context.Context) error {
 
 // Close implements [driver.Conn].
 func (c *connection) Close() error {
-	if c.sockets.none() { // named pipes and shared memory are not dialled here
+	if c.sockets.used() == nil { // named pipes and shared memory are not dialled here
 		return c.Conn.Close()
 	}
 	c.sockets.close()
 	return nil
 }
 
-// none reports that no socket was opened.
-func (s *sockets) none() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.open) == 0
-}
-
 // ended reports whether the server, or a proxy, has closed an idle connection. The outcome of a call on it would be
 // unclear.
 func (s *sockets) ended() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	used := s.used()
 	return used != nil && dial.Readable(used)
 }
 
 // used returns the socket of the session. The driver dials all addresses of a host at once, and closes the others. It is
-// nil if no socket was opened here. Called with mu held.
+// nil if no socket was opened here.
 func (s *sockets) used() *socket {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, one := range slices.Backward(s.open) {
 		if !one.shut.Load() {
 			return one
@@ -141,44 +128,33 @@ func (s *sockets) used() *socket {
 func (s *sockets) sound() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, one := range s.open {
-		if one.failed.Load() {
-			return false
-		}
-	}
-	return len(s.open) > 0
+	return len(s.open) > 0 && !slices.ContainsFunc(s.open, func(one *socket) bool { return one.failed.Load() })
 }
 
 // encrypted reports whether the last request was encrypted with TLS.
 func (s *sockets) encrypted() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	used := s.used()
 	return used != nil && used.encrypted.Load()
 }
 
 // local reports whether the server is on this machine.
 func (s *sockets) local() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	used := s.used()
 	return used != nil && dial.Local(used)
 }
 
 // resting reports whether the driver has a socket, and does not wait for the server.
 func (s *sockets) resting() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	used := s.used()
 	return used != nil && !used.shut.Load() && !used.reading.Load()
 }
 
 // roundTrip returns how long the server's greeting took, which costs it next to no work.
-func (s *sockets) roundTrip() time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if used := s.used(); used != nil {
-		return time.Duration(used.firstRead.Load())
+func roundTrip(conn *sql.Conn) time.Duration {
+	if c := connectionOf(conn); c != nil {
+		if used := c.sockets.used(); used != nil {
+			return time.Duration(used.firstRead.Load())
+		}
 	}
 	return 0
 }

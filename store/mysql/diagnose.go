@@ -11,6 +11,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/server"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 
@@ -50,20 +51,10 @@ func (s *Store) diagnoseEncryption(ctx context.Context) []store.Finding {
 		_ = conn.Raw(func(c any) error { own = c.(*connection); return nil })
 		return conn.QueryRowContext(ctx, "SHOW SESSION STATUS LIKE 'Ssl_cipher'").Scan(&name, &cipher)
 	})
-	f := store.Finding{Check: check}
-	switch {
-	case err != nil:
-		f = servererr.FailedCheck(check, err)
-	case cipher != "" && (own.local || own.verifies):
-		f.Found = "requests are encrypted"
-	case cipher != "":
-		f.Found, f.Remedy = "requests are encrypted, but the server's certificate is not checked", remedy
-	case own.local:
-		f.Found = "the connection stays on this machine"
-	default:
-		f.Found, f.Remedy = "requests are not encrypted", remedy
+	if err != nil {
+		return []store.Finding{servererr.FailedCheck(check, err)}
 	}
-	return []store.Finding{f}
+	return server.Privacy{Encrypted: cipher != "", Verified: own.verifies, Local: own.local}.Findings(remedy)
 }
 
 func (s *Store) diagnoseSettings(ctx context.Context) []store.Finding {

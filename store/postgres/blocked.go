@@ -100,8 +100,7 @@ func (s *Store) findBlock(ctx context.Context, name string) (*servererr.BlockedE
 		return nil, err
 	}
 	var transaction string
-	err = s.pool.query(ctx, call{op: opBlocked, other: true, cancel: true, sql: s.table.script(lockedRowSQL), args: []any{name}},
-		func(rows pgx.Rows) error { return rows.Scan(&name, &transaction) })
+	err = s.pool.ask(ctx, opBlocked, s.table.script(lockedRowSQL), []any{name}, &name, &transaction)
 	if err != nil || transaction == "" {
 		return nil, err
 	}

@@ -76,10 +76,8 @@ func (n node) Close() error {
 // Look implements [server.Node].
 func (n node) Look(ctx context.Context, leases []store.Lease, grants bool) (server.Look, error) {
 	l := server.Look{Expires: make([]time.Time, len(leases))}
-	names, owners := make([]string, len(leases)), make([]string, len(leases))
-	for i, lease := range leases {
-		names[i], owners[i] = lease.Name, lease.Owner
-	}
+	names := column(leases, func(l store.Lease) string { return l.Name })
+	owners := column(leases, func(l store.Lease) string { return l.Owner })
 	c := call{op: "confirm", other: grants, cancel: true, planned: true, sql: n.look, args: []any{names, owners}}
 	err := n.pool.query(ctx, c, func(rows pgx.Rows) error {
 		var ordinal int

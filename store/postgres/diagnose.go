@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
@@ -49,7 +47,7 @@ func (s *Store) quorum(ctx context.Context) *server.Quorum {
 // replicated is [server.Primary.Replicated].
 func (s *Store) replicated(ctx context.Context) string {
 	var found bool
-	err := s.pool.query(ctx, call{op: "find standbys", other: true, cancel: true, sql: standbysSQL}, func(rows pgx.Rows) error { return rows.Scan(&found) })
+	err := s.pool.ask(ctx, "find standbys", standbysSQL, nil, &found)
 	if err != nil || !found { // an administrator may have closed the view
 		return ""
 	}
@@ -60,9 +58,7 @@ func (s *Store) replicated(ctx context.Context) string {
 func (n node) Describe(ctx context.Context) (d server.Description, err error) {
 	var started time.Time
 	var version, database, user, fsync string
-	err = n.pool.query(ctx, call{op: "first query", other: true, cancel: true, sql: nodeSQL}, func(rows pgx.Rows) error {
-		return rows.Scan(&started, &version, &database, &user, &d.Replica, &d.Now, &fsync)
-	})
+	err = n.pool.ask(ctx, "first query", nodeSQL, nil, &started, &version, &database, &user, &d.Replica, &d.Now, &fsync)
 	d.Name = serverName(started)
 	d.Durability = store.Finding{Check: "durability", Found: "fsync is " + fsync}
 	if fsync == "off" {
@@ -78,25 +74,17 @@ func (n node) Describe(ctx context.Context) (d server.Description, err error) {
 	return d, err
 }
 
-func (p *pool) encryption(ctx context.Context) store.Finding {
+func (p *pool) encryption(ctx context.Context) []store.Finding {
 	conn, err := p.Acquire(ctx)
 	if err != nil {
-		return servererr.FailedCheck("encryption", p.classify(ctx, "connect", false, err))
+		return []store.Finding{servererr.FailedCheck("encryption", p.classify(ctx, "connect", false, err))}
 	}
 	defer conn.Release()
-	socket := conn.Conn().PgConn().Conn()
+	socket, settings := conn.Conn().PgConn().Conn(), conn.Conn().Config().TLSConfig
 	_, encrypted := socket.(*tls.Conn)
-	settings := conn.Conn().Config().TLSConfig
-	switch local := dial.Local(socket); {
-	case encrypted && (local || dial.Verifies(settings) && (!p.own || !anyCertificate(settings))): // an application may have a check of its own
-		return store.Finding{Check: "encryption", Found: "requests are encrypted"}
-	case encrypted:
-		return store.Finding{Check: "encryption", Found: "requests are encrypted, but the server's certificate is not checked",
-			Remedy: "put sslmode=verify-full into the URL, unless the network is trusted"}
-	case local:
-		return store.Finding{Check: "encryption", Found: "the connection stays on this machine"}
-	}
-	return store.Finding{Check: "encryption", Found: "requests are not encrypted", Remedy: "put sslmode=verify-full into the URL, unless the network is trusted"}
+	verified := dial.Verifies(settings) && (!p.own || !anyCertificate(settings)) // an application may have a check of its own
+	privacy := server.Privacy{Encrypted: encrypted, Verified: verified, Local: dial.Local(socket)}
+	return privacy.Findings("put sslmode=verify-full into the URL, unless the network is trusted")
 }
 
 func (s *Store) missingPermissions(ctx context.Context) ([]string, error) {
@@ -139,8 +127,7 @@ func (s *Store) diagnoseTokens(ctx context.Context) store.Finding {
 
 func (s *Store) diagnoseSettings(ctx context.Context) []store.Finding {
 	var level string
-	err := s.pool.query(ctx, call{op: "read the settings", other: true, cancel: true, sql: isolationSQL},
-		func(rows pgx.Rows) error { return rows.Scan(&level) })
+	err := s.pool.ask(ctx, "read the settings", isolationSQL, nil, &level)
 	if err != nil {
 		return []store.Finding{servererr.FailedCheck("settings", err)}
 	}

@@ -91,17 +91,13 @@ WHERE schemaname = $2 AND sequencename = $3 AND has_sequence_privilege(to_regcla
 
 // checkTokens reports whether the sequence has started again at 1, and whether this user can set it forward.
 func (s *Store) checkTokens(ctx context.Context) (restarted, mayUpdate bool, err error) {
-	args := []any{s.table.tokens(), s.table.schema, s.table.name + tokenSuffix}
-	err = s.pool.query(ctx, call{op: "check the tokens", other: true, cancel: true, sql: tokensSQL, args: args}, func(rows pgx.Rows) error {
-		return rows.Scan(&restarted, &mayUpdate)
-	})
+	err = s.pool.ask(ctx, "check the tokens", tokensSQL, []any{s.table.tokens(), s.table.schema, s.table.name + tokenSuffix}, &restarted, &mayUpdate)
 	return restarted, mayUpdate, err
 }
 
 // exists reports whether the schema exists, and whether the table and its sequence do.
 func (s *Store) exists(ctx context.Context) (schema, table bool, err error) {
-	err = s.pool.query(ctx, call{op: "look for the table", other: true, cancel: true, sql: existsSQL, args: []any{quote(s.table.schema), s.table.String(), s.table.tokens()}},
-		func(rows pgx.Rows) error { return rows.Scan(&schema, &table) })
+	err = s.pool.ask(ctx, "look for the table", existsSQL, []any{quote(s.table.schema), s.table.String(), s.table.tokens()}, &schema, &table)
 	return schema, table, err
 }
 
@@ -115,12 +111,11 @@ func (s *Store) examine(ctx context.Context) (exists bool, wrong []string, err e
 
 // texts returns the answer of a catalog query with one column.
 func (s *Store) texts(ctx context.Context, op, sql string, args ...any) (list []string, err error) {
-	err = s.pool.query(ctx, call{op: op, other: true, cancel: true, sql: sql, args: args},
-		func(rows pgx.Rows) error {
-			var one string
-			err := rows.Scan(&one)
-			list = append(list, one)
-			return err
-		})
+	err = s.pool.query(ctx, call{op: op, other: true, cancel: true, sql: sql, args: args}, func(rows pgx.Rows) error {
+		var one string
+		err := rows.Scan(&one)
+		list = append(list, one)
+		return err
+	})
 	return list, err
 }

@@ -12,7 +12,9 @@ const (
 	notSupported    = "0A000"
 	duplicateKey    = "23505"
 	readOnly        = "25006"
+	notPrepared     = "26000"
 	notSerializable = "40001"
+	preparedTwice   = "42P05"
 	lockTimeout     = "55P03"
 )
 

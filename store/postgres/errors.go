@@ -81,11 +81,8 @@ func (l singleLineError) Unwrap() error { return l.error }
 // refusedTLS reports whether a login failed because this side does not trust the server, or because the server does not
 // support TLS.
 func refusedTLS(err error) bool {
-	var authority x509.UnknownAuthorityError
-	var host x509.HostnameError
-	var invalid x509.CertificateInvalidError
-	var verification *tls.CertificateVerificationError
-	return errors.As(err, &authority) || errors.As(err, &host) || errors.As(err, &invalid) || errors.As(err, &verification) ||
+	return errors.As(err, new(x509.UnknownAuthorityError)) || errors.As(err, new(x509.HostnameError)) ||
+		errors.As(err, new(x509.CertificateInvalidError)) || errors.As(err, new(*tls.CertificateVerificationError)) ||
 		strings.HasSuffix(strings.TrimSpace(err.Error()), noTLS) // with other settings, the driver also tries without TLS
 }
 
@@ -132,13 +129,13 @@ func cutOff(err error) bool {
 	return false
 }
 
-// ended reports whether the network has ended a connection, or was too slow.
+// ended reports whether the network has ended a connection, or was too slow. Each system has its own numbers for a reset.
 func ended(err error) bool {
-	if _, ok := errors.AsType[syscall.Errno](err); ok { // each system has its own numbers for a reset
-		return true
-	}
-	return slices.ContainsFunc([]error{io.EOF, io.ErrUnexpectedEOF, context.DeadlineExceeded, os.ErrDeadlineExceeded},
-		func(end error) bool { return errors.Is(err, end) })
+	return errors.As(err, new(syscall.Errno)) || isAny(err, io.EOF, io.ErrUnexpectedEOF, context.DeadlineExceeded, os.ErrDeadlineExceeded)
+}
+
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
 // unanswered reports whether the connection has ended without an answer. Any other error means that the server has

@@ -38,11 +38,10 @@ func (s *Store) Fence(ctx context.Context, tx any, grant store.Lease) error {
 		return s.server.Elsewhere()
 	case errors.Is(err, sql.ErrTxDone), errors.Is(err, pgx.ErrTxClosed):
 		return server.ErrEnded
-	case !errors.Is(err, sql.ErrNoRows) && code != notSerializable:
-		return s.pool.classify(ctx, "fence", false, err) // not unclear: without a commit nothing changes
-	}
-	if code(err) == notSerializable { // if the lease is still held, the conflict was not with another holder
+	case code == notSerializable: // if the lease is still held, the conflict was not with another holder
 		return server.Verdict(ctx, s, grant, s.pool.classify(ctx, "fence", false, err))
+	case !errors.Is(err, sql.ErrNoRows):
+		return s.pool.classify(ctx, "fence", false, err) // not unclear: without a commit nothing changes
 	}
 	return server.Verdict(ctx, s, grant, fmt.Errorf("%w transaction: it does not see the lease: it is on another database than %s, "+
 		"or has begun before the lock was taken", store.ErrInvalid, s.table))
@@ -66,14 +65,6 @@ func within(ctx context.Context, tx any, statement string, args ...any) error {
 
 // foreign reports whether an error comes from the driver of another database.
 func foreign(err error) bool {
-	var network net.Error
-	if err == nil || code(err) != "" || errors.As(err, &network) {
-		return false
-	}
-	for _, own := range []error{sql.ErrNoRows, sql.ErrTxDone, sql.ErrConnDone, driver.ErrBadConn, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed} {
-		if errors.Is(err, own) {
-			return false
-		}
-	}
-	return true
+	return err != nil && code(err) == "" && !errors.As(err, new(net.Error)) &&
+		!isAny(err, sql.ErrNoRows, sql.ErrTxDone, sql.ErrConnDone, driver.ErrBadConn, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed)
 }

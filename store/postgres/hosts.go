@@ -79,11 +79,7 @@ func (s *Store) openEach(each []address) (nodes []server.Replica) {
 // as long as it accepts logins.
 func (p *pool) followPrimary(cfg *pgxpool.Config, at *address, dialer *net.Dialer) {
 	all := hostsOf(&cfg.ConnConfig.Config)
-	names := make([]string, len(all))
-	for i, h := range all {
-		names[i] = h.String()
-	}
-	list := hosts.New(names, func(ctx context.Context, i int) error {
+	list := hosts.New(column(all, host.String), func(ctx context.Context, i int) error {
 		c := cfg.ConnConfig.Config.Copy()
 		if err := at.readSecrets(ctx, c); err != nil {
 			return err

@@ -53,9 +53,10 @@ func (s *Store) one(ctx context.Context, c call) (store.Lease, error) {
 // page is an [inspect.Pager].
 func (s *Store) page(ctx context.Context, prefix, after string) (page []store.Lease, more bool, err error) {
 	c := call{op: "list", other: true, cancel: true, planned: true, sql: s.sql.list, args: []any{after, prefix}}
+	var r row
+	scan := r.scanner(nil)
 	err = s.pool.query(ctx, c, func(rows pgx.Rows) error {
-		var r row
-		err := r.scan(rows, nil)
+		err := scan(rows)
 		page, more = append(page, r.lease), strings.HasPrefix(r.lease.Name, prefix)
 		return err
 	})

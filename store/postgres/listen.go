@@ -137,14 +137,16 @@ func (p *pool) waitUntilNeeded(ctx context.Context) error {
 func receive(ctx context.Context, conn *pgx.Conn, freed func(name string)) error {
 	freed("")
 	for {
-		name, err := wait(ctx, conn, limits.Silence)
+		limited, cancel := context.WithTimeout(ctx, limits.Silence)
+		n, err := conn.WaitForNotification(limited)
+		cancel()
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case pgconn.Timeout(err):
 			err = ping(ctx, conn)
 		case err == nil:
-			freed(name)
+			freed(n.Payload)
 		}
 		if err != nil {
 			return err
@@ -239,17 +241,6 @@ func (l *listener) close() {
 	l.closed = true
 	l.mu.Unlock()
 	l.drop()
-}
-
-// wait returns the next notification.
-func wait(ctx context.Context, conn *pgx.Conn, limit time.Duration) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	n, err := conn.WaitForNotification(ctx)
-	if err != nil {
-		return "", err
-	}
-	return n.Payload, nil
 }
 
 func ping(ctx context.Context, conn *pgx.Conn) error {

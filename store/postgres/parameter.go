@@ -8,7 +8,7 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// column returns one value of each element, as the array parameter of a statement.
+// column returns one value of each element, for example as the array parameter of a statement.
 func column[T, V any](list []T, value func(T) V) []V {
 	values := make([]V, len(list))
 	for i, element := range list {

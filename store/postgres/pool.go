@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"net"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -229,7 +228,7 @@ func (p *pool) execute(ctx context.Context, conn *pgxpool.Conn, c call, scan fun
 			return errLocalCommit
 		case scanned: // the caller must not get the rows of two attempts
 			return err
-		case !plain && unprepared(err):
+		case !plain && (code(err) == notPrepared || code(err) == preparedTwice): // a pooler has given the client another session
 			p.plain.Store(true)
 			plain = true
 		case !plain && code(err) == notSupported: // a column may have got another type since the statement was prepared
@@ -275,12 +274,6 @@ func (p *pool) closeIdle() {
 		hangUp(conn.Conn())
 		conn.Release()
 	}
-}
-
-// unprepared reports whether a statement was not executed because it was not prepared, or was prepared already. This
-// happens when a pooler in transaction mode gives the client another session.
-func unprepared(err error) bool {
-	return slices.Contains([]string{"26000", "42P05"}, code(err))
 }
 
 func (p *pool) exchange(ctx context.Context, conn *pgxpool.Conn, plain bool, c call, scan func(pgx.Rows) error) error {

@@ -74,3 +74,8 @@ func scanAll(rows pgx.Rows, scan func(pgx.Rows) error) error {
 	}
 	return rows.Err()
 }
+
+// ask sends a query of an operator, which ends with its context, and reads its last row.
+func (p *pool) ask(ctx context.Context, op, sql string, args []any, into ...any) error {
+	return p.query(ctx, call{op: op, other: true, cancel: true, sql: sql, args: args}, func(rows pgx.Rows) error { return rows.Scan(into...) })
+}

@@ -18,13 +18,8 @@ type row struct {
 	lease store.Lease
 }
 
-// scan reads a row of an answer: the columns before, the server's time, the columns of the table, and the columns
-// after.
-func (r *row) scan(rows pgx.Rows, before []any, after ...any) error {
-	return r.scanner(before, after...)(rows)
-}
-
-// scanner is scan for an answer with many rows. Each call of its result overwrites r.
+// scanner returns a function that reads a row of an answer into r: the columns before, the server's time, the columns of
+// the table, and the columns after.
 func (r *row) scanner(before []any, after ...any) func(pgx.Rows) error {
 	l := &r.lease
 	var metadata pgtype.Text

@@ -76,9 +76,6 @@ func (a *address) reread(ctx context.Context, c *pgconn.Config) *pgconn.Config {
 }
 
 // tlsConfigs returns the TLS settings of each attempt of a login. They are nil for an attempt without encryption.
-func tlsConfigs(c *pgconn.Config) (all []*tls.Config) {
-	for _, a := range loginAttempts(c) {
-		all = append(all, a.TLSConfig)
-	}
-	return all
+func tlsConfigs(c *pgconn.Config) []*tls.Config {
+	return column(loginAttempts(c), func(a *pgconn.FallbackConfig) *tls.Config { return a.TLSConfig })
 }

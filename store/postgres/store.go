@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -25,18 +24,6 @@ type Store struct {
 	sweeper  sweep.Sweeper
 	listener listener
 }
-
-var (
-	_ store.Store     = (*Store)(nil)
-	_ store.Passer    = (*Store)(nil)
-	_ store.Queuer    = (*Store)(nil)
-	_ store.Inspector = (*Store)(nil)
-	_ store.Confirmer = (*Store)(nil)
-	_ store.Diagnoser = (*Store)(nil)
-	_ store.Finisher  = (*Store)(nil)
-	_ store.Fencer    = (*Store)(nil)
-	_ store.Notifier  = (*Store)(nil)
-)
 
 // Open returns a Store with its own connection pool. dsn is a connection string such as
 //
@@ -88,8 +75,7 @@ func newStore(p *pool, warnings dsn.Warnings, hosts []address, cfg Config) (*Sto
 		Node: node{p, s.sql.look}, Warnings: warnings, Sweeper: &s.sweeper, MaxConns: func() int { return int(p.Config().MaxConns) },
 		Words:   server.Words{Table: s.table.String(), Tokens: "its sequence", User: "user", Grantee: "ROLE", Replica: "standby", Naming: naming},
 		Examine: s.examine, Create: s.create, Missing: s.missingPermissions,
-		Encryption: func(ctx context.Context) []store.Finding { return []store.Finding{p.encryption(ctx)} },
-		Details:    s.diagnoseDetails, Settings: s.diagnoseSettings, Replicated: s.replicated, FindBlock: s.findBlock,
+		Encryption: p.encryption, Details: s.diagnoseDetails, Settings: s.diagnoseSettings, Replicated: s.replicated, FindBlock: s.findBlock,
 		Quorum: s.quorum, Hosts: func() []server.Replica { return s.openEach(hosts) },
 	})
 	if err := s.addReplicas(cfg); err != nil {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -31,15 +29,11 @@ func (s *Store) Survey(ctx context.Context, names []string) (store.Survey, error
 	if err := store.ValidateSurvey(names); err != nil || len(names) == 0 {
 		return store.Survey{}, err
 	}
-	places := make([]string, len(names))
-	for i, name := range names {
-		places[i] = store.Place(name)
-	}
 	var found store.Survey
 	var latest row
 	var first time.Time
-	err := s.pool.query(ctx, call{op: "survey", other: true, planned: true, sql: s.sql.survey, args: []any{names, places}},
-		func(rows pgx.Rows) error { return latest.scan(rows, []any{&found.Free, &first}) })
+	err := s.pool.query(ctx, call{op: "survey", other: true, planned: true, sql: s.sql.survey, args: []any{names, column(names, store.Place)}},
+		latest.scanner([]any{&found.Free, &first}))
 	if err != nil {
 		return store.Survey{}, err
 	}

@@ -7,9 +7,6 @@ func sinceBoot() int64 { return clockGettime(unix.CLOCK_MONOTONIC_RAW) }
 
 // bootID does not use kern.boottime, which changes with the wall clock.
 func bootID() string {
-	id, err := unix.Sysctl("kern.bootsessionuuid")
-	if err != nil {
-		return ""
-	}
+	id, _ := unix.Sysctl("kern.bootsessionuuid") // "" after an error
 	return id
 }

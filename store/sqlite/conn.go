@@ -147,15 +147,24 @@ func rows(stmt *sql.Stmt, args ...any) ([]row, error) {
 	return list, found.Err()
 }
 
-// scanNames reads all rows of a query that returns names.
-func scanNames(found *sql.Rows) (list []string, err error) {
+// querier is a connection or a transaction.
+type querier interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+// texts reads all rows of a query with one column.
+func texts(ctx context.Context, q querier, query string, args ...any) (list []string, _ error) {
+	found, err := q.QueryContext(ctx, query, args...)
+	if err != nil {
+		return nil, err
+	}
 	defer found.Close()
 	for found.Next() {
-		var name string
-		if err := found.Scan(&name); err != nil {
+		var text string
+		if err := found.Scan(&text); err != nil {
 			return nil, err
 		}
-		list = append(list, name)
+		list = append(list, text)
 	}
 	return list, found.Err()
 }

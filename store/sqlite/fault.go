@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	driver "modernc.org/sqlite"
 	lib "modernc.org/sqlite/lib"
@@ -27,11 +28,7 @@ func code(err error) int {
 
 // busy reports whether another connection was in the way. The statement had no effect.
 func busy(err error) bool {
-	switch code(err) {
-	case lib.SQLITE_BUSY, lib.SQLITE_LOCKED, lib.SQLITE_PROTOCOL:
-		return true
-	}
-	return false
+	return slices.Contains([]int{lib.SQLITE_BUSY, lib.SQLITE_LOCKED, lib.SQLITE_PROTOCOL}, code(err))
 }
 
 // fault returns an error from before a COMMIT with its class. Nothing of the operation was applied, or ever will be.

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -13,12 +14,10 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-var _ store.Fencer = (*Store)(nil)
-
 // transaction has the methods of *sql.Tx that Fence needs. The transactions of sqlx, gorm and others have them too.
 type transaction interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+	querier
 	Rollback() error // a *sql.DB and a *sql.Conn lack it
 }
 
@@ -56,11 +55,11 @@ func (s *Store) Fence(ctx context.Context, tx any, grant store.Lease) error {
 
 // checkTransaction returns an error unless tx is open, and on the store's file.
 func (s *Store) checkTransaction(ctx context.Context, tx transaction) error {
-	path, err := fileOf(ctx, tx)
+	paths, err := texts(ctx, tx, `SELECT file FROM pragma_database_list WHERE name = 'main'`)
 	if ctx.Err() != nil || busy(err) || errors.Is(err, sql.ErrTxDone) {
 		return s.fenceFault(ctx, err)
 	}
-	if file, err := os.Stat(path); err != nil || !os.SameFile(file, s.file) { // another kind of database has given no path
+	if file, err := os.Stat(cmp.Or(paths...)); err != nil || !os.SameFile(file, s.file) { // another kind of database has given no path
 		return fmt.Errorf("%w transaction: it is on another database than the leases in %s: keep them in the database that the transaction changes",
 			store.ErrInvalid, s.path)
 	}
@@ -69,18 +68,6 @@ func (s *Store) checkTransaction(ctx context.Context, tx transaction) error {
 			"committed by itself; return the first error of tx", store.ErrInvalid)
 	}
 	return nil
-}
-
-func fileOf(ctx context.Context, tx transaction) (string, error) {
-	found, err := tx.QueryContext(ctx, `SELECT file FROM pragma_database_list WHERE name = 'main'`)
-	if err != nil {
-		return "", err
-	}
-	paths, err := scanNames(found)
-	if err != nil || len(paths) == 0 {
-		return "", err
-	}
-	return paths[0], nil
 }
 
 func (s *Store) fenceFault(ctx context.Context, err error) error {

@@ -49,7 +49,7 @@ func (s *Store) Listen(ctx context.Context, freed func(name string)) error {
 		now, err := c.version()
 		if err == nil && now != version {
 			var names []string
-			if names, err = c.freed(); err == nil {
+			if names, err = texts(context.Background(), c.c, freedNames, store.Place(""), store.Place("\U0010FFFF")); err == nil {
 				version = now
 			}
 			for _, name := range names {
@@ -66,13 +66,4 @@ func (s *Store) Listen(ctx context.Context, freed func(name string)) error {
 func (c *conn) version() (version int64, err error) {
 	err = c.c.QueryRowContext(context.Background(), `PRAGMA data_version`).Scan(&version)
 	return version, err
-}
-
-func (c *conn) freed() ([]string, error) {
-	first := store.Place("")
-	found, err := c.c.QueryContext(context.Background(), freedNames, first, first+"\U0010FFFF")
-	if err != nil {
-		return nil, err
-	}
-	return scanNames(found)
 }

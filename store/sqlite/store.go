@@ -10,7 +10,6 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/dsn"
 	"github.com/aaravsoft/leasehold/internal/link"
-	"github.com/aaravsoft/leasehold/store"
 )
 
 // Store keeps leases in a file. It implements [store.Store], [store.Queuer], [store.Finisher], [store.Notifier],
@@ -44,17 +43,6 @@ type Store struct {
 	closeErr error
 }
 
-var (
-	_ store.Store     = (*Store)(nil)
-	_ store.Inspector = (*Store)(nil)
-	_ store.Adviser   = (*Store)(nil)
-	_ store.Diagnoser = (*Store)(nil)
-	_ store.Passer    = (*Store)(nil)
-	_ store.Queuer    = (*Store)(nil)
-	_ store.Finisher  = (*Store)(nil)
-	_ store.Notifier  = (*Store)(nil)
-)
-
 // openLimit is how long Open waits if another program has locked the file.
 const openLimit = 5 * time.Second
 
@@ -83,10 +71,9 @@ func open(path string, clock clock) (*Store, error) {
 	}
 	s := &Store{
 		txDialect: link.Hide(link.Dialect{Refusal: refusedCommit}),
-		path:      path, file: file, clock: clock, closing: make(chan struct{}),
+		path:      path, file: file, clock: clock, warnings: warnings, closing: make(chan struct{}),
 		turn: make(chan struct{}, 1), ending: make(chan struct{}, 1), others: make(chan struct{}, 1),
 	}
-	s.warnings = warnings
 	s.warnings.Add(clock.warnings()...)
 	s.grants = s.newQueue(opAcquire, flushed)
 	s.releases = s.newQueue(opRelease, flushed)

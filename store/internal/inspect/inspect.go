@@ -20,13 +20,7 @@ func Get(ctx context.Context, name string, read func(context.Context, string) (s
 	if !store.IsPlace(name) {
 		row, err = read(ctx, name)
 	}
-	switch {
-	case err != nil:
-		return store.Lease{}, err
-	case row.Name == "":
-		return store.Lease{}, fmt.Errorf("%w: %q", store.ErrNotFound, name)
-	}
-	return row, nil
+	return existing(row, err, fmt.Sprintf("%q", name))
 }
 
 // Break implements Break of a [store.Inspector]. change breaks the claim's live row, or deletes it if its owner has
@@ -39,11 +33,16 @@ func Break(ctx context.Context, name, owner string, change func(context.Context,
 	if !store.IsPlace(name) {
 		row, err = change(ctx, c)
 	}
-	switch {
-	case err != nil:
+	return existing(row, err, fmt.Sprintf("%q of %s", name, owner))
+}
+
+// existing turns the zero Lease into [store.ErrNotFound].
+func existing(row store.Lease, err error, wanted string) (store.Lease, error) {
+	if err == nil && row.Name == "" {
+		err = fmt.Errorf("%w: %s", store.ErrNotFound, wanted)
+	}
+	if err != nil {
 		return store.Lease{}, err
-	case row.Name == "":
-		return store.Lease{}, fmt.Errorf("%w: %q of %s", store.ErrNotFound, name, owner)
 	}
 	return row, nil
 }

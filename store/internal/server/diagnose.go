@@ -15,7 +15,7 @@ var ErrNotChecked = errors.New("not checked")
 
 // Diagnose implements [store.Diagnoser] for st. It leaves out a check that could fail for a reason that is reported
 // already.
-func (s *Server) Diagnose(ctx context.Context, st store.Store) []store.Finding {
+func (s *Server) Diagnose(ctx context.Context, st Store) []store.Finding {
 	p := &s.primary
 	primary, err := measure(ctx, p)
 	if err != nil {
@@ -86,4 +86,27 @@ func (p *Primary) diagnosePermissions(ctx context.Context) store.Finding {
 			Remedy: "grant them with " + p.grants()}
 	}
 	return store.Finding{Check: check, Found: "this " + p.User + " has all that locks need"}
+}
+
+// Privacy says how well a connection is protected.
+type Privacy struct {
+	Encrypted bool
+	Verified  bool // the client checks the server's certificate
+	Local     bool // the connection stays on this machine
+}
+
+// Findings returns the check of the encryption. remedy says how to get a verified connection.
+func (p Privacy) Findings(remedy string) []store.Finding {
+	f := store.Finding{Check: "encryption"}
+	switch {
+	case p.Encrypted && (p.Local || p.Verified):
+		f.Found = "requests are encrypted"
+	case p.Encrypted:
+		f.Found, f.Remedy = "requests are encrypted, but the server's certificate is not checked", remedy
+	case p.Local:
+		f.Found = "the connection stays on this machine"
+	default:
+		f.Found, f.Remedy = "requests are not encrypted", remedy
+	}
+	return []store.Finding{f}
 }

@@ -38,8 +38,7 @@ func measure(ctx context.Context, n Node) (m measured, err error) {
 	return m, nil
 }
 
-// maxApart is the accepted difference between the clocks of two servers. The margin of a lock with the default TTL is 3
-// s.
+// maxApart is the accepted difference between the clocks of two servers. The default margin of a lock is 3 s.
 const maxApart = 500 * time.Millisecond
 
 // diagnoseReplicas checks whether the nodes can confirm leases, and compares their clocks with the primary's.

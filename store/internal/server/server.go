@@ -22,6 +22,22 @@ const AcquireAttempts = 10
 // ReplicaConns is the number of connections to a replica.
 const ReplicaConns = 4
 
+// Store has the abilities of every store on a server.
+type Store interface {
+	store.Store
+	store.Queuer
+	store.Passer
+	store.Notifier
+	store.Surveyor
+	store.Finisher
+	store.Fencer
+	store.Inspector
+	store.LineInspector
+	store.Confirmer
+	store.Adviser
+	store.Diagnoser
+}
+
 // Node is a pool of connections to one server. It may lead to another server than its address says.
 type Node interface {
 	Describe(ctx context.Context) (Description, error)

@@ -47,9 +47,6 @@ type Statements[R, A any] struct {
 	Apart func(c R, lone bool) bool
 }
 
-// NameOfClaim is the usual [Statements.Name].
-func NameOfClaim(c store.Claim) string { return c.Name }
-
 // Operation is a kind of call whose callers share a statement and a commit when many come at once.
 type Operation[R, A any] struct {
 	pool       *Pool

@@ -360,6 +360,11 @@ func Drain(rows *sql.Rows, begin func(), scan func(*sql.Rows) error) error {
 	return failed
 }
 
+// Into returns a scan function for an answer of which only the last row counts.
+func Into(values ...any) func(*sql.Rows) error {
+	return func(rows *sql.Rows) error { return rows.Scan(values...) }
+}
+
 // errClosed is the error of calls on a closed Store.
 var errClosed = fmt.Errorf("%w call: the store is closed", store.ErrInvalid)
 
