@@ -15,6 +15,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine/sqlerr"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -37,7 +38,7 @@ func newFullBatch(t *testing.T, dotnet bool) *fullBatch {
 	}
 	b.Store = ready(t, b.sim)
 	sweep := b.sim.Wire.Inject(tds.Fault{Match: tds.Match{SQL: "@expired"}, Place: tds.AtReply})
-	for n := range store.MaxBatch {
+	for n := range pace.Size(store.MaxBatch, 60) {
 		c := claim(fmt.Sprintf("job %03d", n), time.Second)
 		grant(t, b, c)
 		b.claims = append(b.claims, c)
@@ -87,7 +88,7 @@ func TestMissingRows(t *testing.T) {
 					assert.Equal(t, b.claims[n].Owner, r.Lease.Owner)
 				}
 			}
-			for locked, trips := range map[int]int{0: 1, 1: 2, 100: 2} {
+			for locked, trips := range map[int]int{0: 1, 1: 2, len(b.claims) / 5: 2} {
 				step(t, fmt.Sprintf("%d of %d rows are locked", locked, len(b.claims)), func(t *testing.T) {
 					unlock := b.lock(t, locked)
 					defer unlock()

@@ -52,6 +52,9 @@ func TestConformance(t *testing.T) {
 			if v.long {
 				pace.Long(t)
 			}
+			if v.long && testing.Short() {
+				t.Skip("with -short, two variants are enough")
+			}
 			t.Parallel()
 			known := &servers[*mssqlsim.Server]{list: map[store.Store]*mssqlsim.Server{}}
 			app := func(t *testing.T, sim *mssqlsim.Server) store.Store {
@@ -106,7 +109,7 @@ func TestConformance(t *testing.T) {
 				Exact:       true,
 				Rounds:      rounds,
 				Granularity: 100 * time.Nanosecond,
-				PageSize:    500,
+				PageSize:    pace.Size(500, 20),
 				Surveys:     true,
 				CoarseNames: v.dotnet,
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -177,7 +178,7 @@ func TestCreation(t *testing.T) {
 		for range 10 {
 			stores = append(stores, open(t, sim))
 		}
-		for round := range 20 {
+		for round := range pace.Size(20, 3) {
 			var wait sync.WaitGroup
 			for _, st := range stores {
 				wait.Go(func() { assert.NoError(t, st.EnsureSchema(t.Context()), "round %d", round) })

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -83,7 +84,7 @@ func TestMoreHandlersNeverGetFewerLocks(t *testing.T) {
 		{"120 ms away", func(t *testing.T, sim *mssqlsim.Server) *mssql.Store { return openAway(t, sim, 120*time.Millisecond) }},
 		{"the application's pool", borrow},
 	} {
-		for _, processes := range []int{1, 8} {
+		for _, processes := range pace.Size([]int{1, 8}, []int{2}) {
 			best := 1.0
 			for _, handlers := range counts {
 				bubble(t, fmt.Sprintf("%s, %d processes, %d handlers", setup.name, processes, handlers), func(t *testing.T) {
@@ -135,9 +136,9 @@ func TestABusyProcessSoonHasASecondConnection(t *testing.T) {
 func coldServer(t *testing.T) *mssqlsim.Server {
 	sim := server(t)
 	require.NoError(t, ready(t, sim).Close())
-	pace := mssqlsim.Cold
-	pace.Workers, pace.Request, pace.Kilobyte = 2, 20*time.Millisecond, 3*time.Millisecond
-	sim.SetPace(pace)
+	speed := mssqlsim.Cold
+	speed.Workers, speed.Request, speed.Kilobyte = 2, 20*time.Millisecond, 3*time.Millisecond
+	sim.SetPace(speed)
 	return sim
 }
 

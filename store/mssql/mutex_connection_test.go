@@ -18,6 +18,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
@@ -95,9 +96,10 @@ func TestThousandGuards(t *testing.T) {
 			held[i] = g
 		}
 		renewals := sim.Wire.Inject(tds.Fault{Match: tds.Match{SQL: "UPDATE l SET RenewedAtUtc"}, Place: tds.AtRequest})
-		time.Sleep(21 * time.Second)
-		assert.GreaterOrEqual(t, renewals.Count(), 2*9, "a round takes two requests, and comes at the latest after 2.2 s")
-		assert.LessOrEqual(t, renewals.Count(), 2*11, "and at the earliest after 1.8 s")
+		lasts := pace.Size(21*time.Second, 5*time.Second)
+		time.Sleep(lasts)
+		assert.GreaterOrEqual(t, renewals.Count(), 2*int(lasts/(2200*time.Millisecond)), "a round takes two requests, and comes at the latest after 2.2 s")
+		assert.LessOrEqual(t, renewals.Count(), 2*int(lasts/(1800*time.Millisecond)), "and at the earliest after 1.8 s")
 		for _, g := range held {
 			require.NoError(t, g.Unlock())
 		}

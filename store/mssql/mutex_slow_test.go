@@ -16,6 +16,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -46,7 +47,7 @@ func TestSlowServer(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(*slowSeeds) {
 		for _, ttl := range []time.Duration{15 * time.Second, 30 * time.Second} {
-			for _, n := range []int{20, 500} {
+			for _, n := range []int{20, pace.Size(500, 60)} {
 				bubble(t, fmt.Sprintf("seed %d, %d locks with a TTL of %v", seed, n, ttl), func(t *testing.T) {
 					locks := &slowLocks{
 						sim: server(t), held: make([]*mutex.Guard, n),
@@ -90,9 +91,9 @@ func (l *slowLocks) run(t *testing.T) {
 		l.held[i] = g
 	})
 	renewals := l.sim.Wire.Inject(tds.Fault{Match: tds.Match{SQL: "SET RenewedAtUtc"}, Place: tds.AtRequest})
-	pace := mssqlsim.Cold
-	pace.Workers, pace.Request = 2, 50*time.Millisecond
-	l.sim.SetPace(pace)
+	speed := mssqlsim.Cold
+	speed.Workers, speed.Request = 2, 50*time.Millisecond
+	l.sim.SetPace(speed)
 	ctx, cancel := context.WithTimeout(t.Context(), *slowFor)
 	defer cancel()
 	stalls, length := 0, l.longest

@@ -12,6 +12,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -19,10 +20,11 @@ import (
 // Each name is either refused, or used as exactly one identifier.
 func TestIdentifiers(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{
+	names := []string{
 		"lease", "Order", "a b", "x]; DROP TABLE dbo.Canary;--", "le'ase", "lease.Leases", "[lease]", "日本", "{table}", "{mine}", "a]]b", "''",
 		strings.Repeat("x", 128), strings.Repeat("🔒", 64),
-	} {
+	}
+	for _, name := range pace.Size(names, names[3:5]) {
 		for what, cfg := range map[string]mssql.Config{"schema": {Schema: name}, "table": {Table: name}} {
 			bubble(t, what+" "+name, func(t *testing.T) {
 				sim := server(t)

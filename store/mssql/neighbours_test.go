@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -68,7 +69,7 @@ func neighbours(t *testing.T, s *site) {
 	for _, level := range []sql.IsolationLevel{sql.LevelSerializable, sql.LevelSnapshot} {
 		t.Run(fmt.Sprintf("two batches at once, after %s", level), func(t *testing.T) { s.afterLevel(t, level) })
 	}
-	for _, size := range []int{5, 50, 1000} {
+	for _, size := range []int{5, 50, pace.Size(1000, 100)} {
 		t.Run(fmt.Sprintf("a batch locks no other rows, among %d", size), func(t *testing.T) { s.ownRows(t, size) })
 	}
 	t.Run("the script of Grants is enough", s.fourGrants)

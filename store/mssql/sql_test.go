@@ -19,6 +19,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine/sqlerr"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
@@ -79,7 +80,7 @@ func TestRaces(t *testing.T) {
 			sim := server(t)
 			sim.Node.SetRCSI(rcsi)
 			stores := crowd(t, sim, 4)
-			for round := range 15 {
+			for round := range pace.Size(15, 3) {
 				race(t, stores, fmt.Sprint("job ", round), time.Hour)
 			}
 		})
@@ -88,7 +89,7 @@ func TestRaces(t *testing.T) {
 			sim.Node.SetRCSI(rcsi)
 			stores := crowd(t, sim, 4)
 			var before uint64
-			for range 15 {
+			for range pace.Size(15, 3) {
 				winner := race(t, stores, "job", time.Minute)
 				again := grant(t, stores[0], winner)
 				assert.Greater(t, again.Token, before)

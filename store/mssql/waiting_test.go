@@ -241,7 +241,7 @@ func TestHandOverTakesATwentiethOfTheHold(t *testing.T) {
 }
 
 func TestManyAwaitedNamesShareStatements(t *testing.T) {
-	const n = 200
+	n := pace.Size(200, 50)
 	for _, processes := range []int{1, 2} { // one of two is not next
 		if processes > 1 && !pace.Full() {
 			continue

@@ -11,9 +11,18 @@ import (
 // overrides it.
 func Overlap() { _ = flag.Set("test.parallel", "6") }
 
-// Full reports whether tests run at their full size: LEASEHOLD_LONG_TESTS is set, as in CI. Nothing else changes
-// a test's size, so a failed test that is run again alone is the same test.
+// Full reports whether tests run at their full size: LEASEHOLD_LONG_TESTS is set, as in CI. The flag -run
+// changes no test's size, so a failed test that is run again alone is the same test.
 func Full() bool { return os.Getenv("LEASEHOLD_LONG_TESTS") != "" }
+
+// Size returns short with the flag -short, and otherwise usual. CI sets that flag for the race detector, which makes
+// tests ten times as slow.
+func Size[T any](usual, short T) T {
+	if testing.Short() {
+		return short
+	}
+	return usual
+}
 
 // Long skips a slow test unless [Full] is true. It is for tests of the test tools, and for a second run of a whole suite.
 func Long(t *testing.T) {

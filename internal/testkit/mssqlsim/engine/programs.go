@@ -41,7 +41,7 @@ func (s *Session) compiled(text string, params []Param) (*program, error) {
 			return known.program, nil
 		}
 	}
-	parsed, err := s.node.parse(text)
+	parsed, err := parse(text)
 	if err != nil {
 		return nil, err
 	}
