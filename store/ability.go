@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 )
@@ -56,4 +57,45 @@ type Passer interface {
 	// Passes reports whether st is this very store. A wrapper may rely on a Release for each grant, so it must not become
 	// a Passer by embedding one. For the same reason, do not look for a Passer with [As].
 	Passes(st Store) bool
+}
+
+// Surveyor is implemented by stores that can look at many names with one read (rule S20). Then a process can wait for
+// any of thousands of names at the cost of waiting for one.
+type Surveyor interface {
+	// Survey looks at up to [MaxSurvey] different names.
+	Survey(ctx context.Context, names []string) (Survey, error)
+}
+
+// MaxSurvey is the largest number of names that Survey takes in one call.
+const MaxSurvey = 10_000
+
+// Survey is the answer of a [Surveyor].
+type Survey struct {
+	// Free lists the names that have neither a live row nor a live [Place], in any order, spelled as in the call.
+	Free []string
+
+	// Latest is the live row that was acquired last, and Left is the time until the first live row expires. Both are
+	// zero if none of the names has a live row.
+	Latest Lease
+	Left   time.Duration
+}
+
+// ValidateSurvey checks the names of a Survey. Its errors are of class [ErrInvalid].
+func ValidateSurvey(names []string) error {
+	if len(names) > MaxSurvey {
+		return fmt.Errorf("%w set of %d names: at most %d", ErrInvalid, len(names), MaxSurvey)
+	}
+	for _, name := range names {
+		if err := errors.Join(ValidateName(name), validateUnreserved(name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// LineInspector is implemented by stores that can show operators who is next in line (rule S14).
+type LineInspector interface {
+	// NextInLine returns the live places of these names, by name. A place's Owner is next, and has waited since its
+	// Acquired. Names for which no process waits are left out. It changes nothing.
+	NextInLine(ctx context.Context, names []string) (map[string]Lease, error)
 }

@@ -1,12 +1,54 @@
 package mssql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"fmt"
 	"strings"
+	"time"
 
 	mssqldb "github.com/microsoft/go-mssqldb"
 )
+
+// variant is what the store does differently for the engines that speak T-SQL. The zero value is right for a server that
+// is not known yet.
+type variant struct {
+	releaseManySQL string
+	planSQL        string // goes before a statement for many claims
+	equalSQL       string // compares a row's name with {name}, in a join
+	decodesJSON    bool   // it decodes the escaped characters in JSON
+	compilesAnew   bool   // it compiles a batch each time, unless the session has prepared it
+}
+
+// variantSQL is the argument of [variantOf].
+const variantSQL = `CAST(SERVERPROPERTY('Babelfish') AS NVARCHAR(10))`
+
+func variantOf(property string) variant {
+	if property == "1" {
+		return variant{releaseManySQL: releaseManyOnBabelfishSQL, planSQL: planOnBabelfishSQL, equalSQL: equalOnBabelfishSQL, compilesAnew: true}
+	}
+	return variant{releaseManySQL: releaseManySQL, equalSQL: `= {name}`, decodesJSON: true}
+}
+
+// byKey completes a statement for many claims, so that this server finds each row by its key. The statement joins a row to
+// its claim c with LeaseName {= c.n}, or with another of the claim's names.
+func (d variant) byKey(sql string) string {
+	equal := func(name string) string { return strings.ReplaceAll(d.equalSQL, "{name}", name) }
+	return d.planSQL + strings.NewReplacer(
+		"{= c.n}", equal("c.n COLLATE {collation}"),
+		"{= c.p}", equal("c.p COLLATE {collation}"),
+		"{= c.Name}", equal("c.Name"), // a table variable has that collation already
+	).Replace(sql)
+}
+
+// variant returns the variant of the server, as far as it is known.
+func (p *pool) variant() variant {
+	if b := p.batches.Load(); b != nil {
+		return b.variant
+	}
+	return variant{}
+}
 
 // anyError is the number that Babelfish uses for PostgreSQL errors without a counterpart in SQL Server.
 const anyError = 33557097
@@ -95,4 +137,70 @@ func warmParser(ctx context.Context, conn *sql.Conn) error {
 		}
 	}
 	return nil
+}
+
+// prepareSQL returns a handle for the batch @p2, whose parameters are @p1. It limits the plans for a single claim too: one that
+// was made for an empty table would go on scanning it.
+const prepareSQL = planOnBabelfishSQL + `DECLARE @handle INT;
+EXEC sp_prepare @handle OUTPUT, @p1, @p2;
+SELECT @handle;`
+
+// usages has the batches that a session has sent, by their text.
+type usages map[string]usage
+
+// usage is what a session knows about one batch.
+type usage struct {
+	times   int
+	execute string // runs the prepared batch; empty if there is none
+}
+
+// shorten returns the text to send for a batch on Babelfish. SQL Server finds a compiled batch by its text. Babelfish
+// compiles it each time, which takes longer than to run it. So a session prepares a batch when it needs it a second
+// time. That costs only a round trip more than to send the text again.
+func (p *pool) shorten(ctx context.Context, conn *sql.Conn, batch string, args []any) (string, error) {
+	if c := connectionOf(conn); c != nil && p.variant().compilesAnew {
+		return c.prepared.shorten(ctx, conn, batch, args)
+	}
+	return batch, nil
+}
+
+func (known usages) shorten(ctx context.Context, conn *sql.Conn, batch string, args []any) (string, error) {
+	u := known[batch]
+	if u.execute != "" {
+		return u.execute, nil
+	}
+	var err error
+	if u.times++; u.times == 2 {
+		u.execute, err = prepareBatch(ctx, conn, batch, args)
+	}
+	known[batch] = u
+	if len(all(err)) > 0 && !transport(err) {
+		return batch, nil // a server that refuses to prepare the batch may still run it
+	}
+	return cmp.Or(u.execute, batch), err
+}
+
+// prepareBatch returns a statement that runs the batch with arguments like these.
+func prepareBatch(ctx context.Context, conn *sql.Conn, batch string, args []any) (execute string, _ error) {
+	names, declarations := make([]string, len(args)), make([]string, len(args))
+	for i, arg := range args {
+		names[i] = fmt.Sprint("@p", i+1)
+		declarations[i] = names[i] + " " + sqlType(arg)
+	}
+	var handle int
+	if err := selectOne(ctx, conn, &handle, prepareSQL, nvarchar(strings.Join(declarations, ", ")), nvarchar(batch)); err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("EXEC sp_execute %d, %s;", handle, strings.Join(names, ", ")), nil
+}
+
+// sqlType returns the type of an argument of an [sqlpool.Exchange], which is a number, a time or a text.
+func sqlType(arg any) string {
+	switch arg.(type) {
+	case int, int64:
+		return "BIGINT"
+	case time.Time:
+		return "DATETIMEOFFSET"
+	}
+	return "NVARCHAR(MAX)"
 }

@@ -2,11 +2,20 @@ package mssql
 
 import (
 	"cmp"
+	"context"
+	"database/sql"
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"unicode/utf16"
 
+	mssqldb "github.com/microsoft/go-mssqldb"
+
+	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 
 // schemaSQL creates what is missing, and changes nothing else. The application lock allows many sessions to run it at
@@ -76,4 +85,195 @@ func Grants(cfg Config, principal string) (string, error) {
 		return "", fmt.Errorf("%w name of a principal: it must not be empty", store.ErrInvalid)
 	}
 	return "GRANT SELECT, INSERT, UPDATE, DELETE ON " + t.String() + " TO " + quote(principal) + ";\n", nil
+}
+
+const (
+	columnsSQL = settingsSQL + `SELECT c.name, y.name, c.max_length, c.scale, c.is_nullable, c.default_object_id, c.is_identity, c.is_computed,
+	c.generated_always_type
+	FROM sys.columns AS c JOIN sys.types AS y ON y.user_type_id = c.user_type_id WHERE c.object_id = OBJECT_ID(@p1) ORDER BY c.column_id;`
+
+	// keysSQL lists the columns of all unique indexes, as pairs of index and column.
+	keysSQL = settingsSQL + `SELECT i.index_id, c.name FROM sys.indexes AS i
+	JOIN sys.index_columns AS k ON k.object_id = i.object_id AND k.index_id = i.index_id
+	JOIN sys.columns AS c ON c.object_id = k.object_id AND c.column_id = k.column_id
+	WHERE i.object_id = OBJECT_ID(@p1) AND i.is_unique = 1 AND i.has_filter = 0 AND i.is_disabled = 0 AND k.is_included_column = 0;`
+
+	triggersSQL = settingsSQL + `SELECT name FROM sys.triggers
+	WHERE parent_id = OBJECT_ID(@p1) AND is_instead_of_trigger = 1 AND is_disabled = 0 ORDER BY name;`
+
+	databaseSQL = settingsSQL + `DECLARE @any NVARCHAR(1) = @p1;
+SELECT compatibility_level, delayed_durability_desc, collation_name, is_read_committed_snapshot_on, snapshot_isolation_state_desc,
+	CASE WHEN CAST(SERVERPROPERTY('Babelfish') AS NVARCHAR(20)) = N'1' THEN 1 ELSE 0 END
+FROM sys.databases WHERE name = DB_NAME();`
+)
+
+// EnsureSchema creates the table and its schema if they are missing. If the table exists, EnsureSchema checks it, and
+// does not change it. Many processes may call it at once. If everything exists, the login does not need permission to
+// create anything.
+//
+// One error of class [store.ErrMisconfigured] lists all differences: columns, types and lengths, the unique key,
+// triggers that replace a statement, and database settings that make leases unsafe. Harmless differences are not
+// reported: additional columns that need no value, additional indexes, AFTER triggers, and the collation of a table
+// that the .NET package has created.
+func (s *Store) EnsureSchema(ctx context.Context) error { return s.server.EnsureSchema(ctx) }
+
+// Grant runs the script of [Grants] for a principal. The Store's own login must own the table.
+func (s *Store) Grant(ctx context.Context, principal string) error {
+	script, err := Grants(Config{Schema: s.table.schema, Table: s.table.name}, principal)
+	if err != nil {
+		return err
+	}
+	err = s.run(ctx, "grant", settingsSQL+script)
+	if refusal, ok := errors.AsType[mssqldb.Error](err); ok && (unknown(err) || meaningOf(err).Kind == servererr.Configuration) {
+		return s.server.NotGranted(principal, refusal)
+	}
+	return err
+}
+
+func (s *Store) create(ctx context.Context) error {
+	return s.run(ctx, "create the table", s.table.script())
+}
+
+// run runs a script. It has no parameters, but the driver gets one: without any, it would send the batch in a way that can
+// block the connection for ever after an error.
+func (s *Store) run(ctx context.Context, op, script string) error {
+	return s.pool.Query(ctx, sqlpool.Call{Op: op, Cancel: true, SQL: script + "SELECT @p1;", Args: []any{1}},
+		func() {}, func(*sql.Rows) error { return nil })
+}
+
+// examineTable reports whether the table exists, and lists what is wrong with it.
+func (s *Store) examineTable(ctx context.Context) (exists bool, wrong []string, err error) {
+	columns, err := s.readColumns(ctx)
+	if err != nil || len(columns) == 0 {
+		return false, nil, err
+	}
+	wrong = compare(columns)
+	keyed, err := s.hasKey(ctx)
+	if err != nil {
+		return true, nil, err
+	}
+	if !keyed {
+		wrong = append(wrong, "LeaseName alone must be the primary key: without it a name can have two holders")
+	}
+	err = s.look(ctx, triggersSQL, func(rows *sql.Rows) error {
+		var name string
+		err := rows.Scan(&name)
+		wrong = append(wrong, fmt.Sprintf("trigger %q replaces a statement (INSTEAD OF)", name))
+		return err
+	})
+	return true, wrong, err
+}
+
+// look reads catalog rows about the table.
+func (s *Store) look(ctx context.Context, text string, scan func(*sql.Rows) error) error {
+	return s.pool.Query(ctx, sqlpool.Call{Op: "check the table", Cancel: true, SQL: text, Args: []any{nvarchar(s.table.String())}}, func() {}, scan)
+}
+
+// column describes a column, as shown in the catalog.
+type column struct {
+	name, typ     string
+	length, scale int
+	nullable      bool
+	fallback      int  // not zero: the column has a default
+	numbered      bool // the server assigns the value (IDENTITY)
+	computed      bool
+	generated     int // not zero: the server fills it for a ledger, or for system versioning
+}
+
+func (s *Store) readColumns(ctx context.Context) (list []column, err error) {
+	err = s.look(ctx, columnsSQL, func(rows *sql.Rows) error {
+		var c column
+		err := rows.Scan(&c.name, &c.typ, &c.length, &c.scale, &c.nullable, &c.fallback, &c.numbered, &c.computed, &c.generated)
+		list = append(list, c)
+		return err
+	})
+	return list, err
+}
+
+// wanted lists the table's columns. Length (in bytes) and scale are minimums: Babelfish stores only six digits of a
+// second.
+var wanted = []column{
+	{name: "LeaseName", typ: "nvarchar", length: 400},
+	{name: "OwnerInstanceId", typ: "nvarchar", length: 256},
+	{name: "AcquiredAtUtc", typ: "datetimeoffset", scale: 6},
+	{name: "RenewedAtUtc", typ: "datetimeoffset", scale: 6},
+	{name: "ExpiresAtUtc", typ: "datetimeoffset", scale: 6},
+	{name: "Metadata", typ: "nvarchar", length: 2048, nullable: true},
+	{name: "RowVersion", typ: "timestamp"},
+}
+
+// compare lists the differences between a table and the wanted one.
+func compare(columns []column) (wrong []string) {
+	for _, want := range wanted {
+		i := slices.IndexFunc(columns, func(c column) bool { return strings.EqualFold(c.name, want.name) })
+		if i < 0 {
+			wrong = append(wrong, "column "+want.name+" is missing")
+			continue
+		}
+		got := columns[i]
+		switch {
+		case !strings.EqualFold(got.typ, want.typ):
+			wrong = append(wrong, fmt.Sprintf("column %s is of type %s, not %s", want.name, got.typ, want.typ))
+		case want.length > 0 && got.length >= 0 && got.length < want.length: // -1 means MAX
+			wrong = append(wrong, fmt.Sprintf("column %s holds %d characters, not %d", want.name, got.length/2, want.length/2))
+		case got.scale < want.scale:
+			wrong = append(wrong, fmt.Sprintf("column %s has %d fractional digits, not 7", want.name, got.scale))
+		case want.nullable && !got.nullable:
+			wrong = append(wrong, "column "+want.name+" must allow NULL")
+		}
+	}
+	for _, got := range columns {
+		known := slices.ContainsFunc(wanted, func(want column) bool { return strings.EqualFold(want.name, got.name) })
+		if !known && !got.nullable && got.fallback == 0 && !got.numbered && !got.computed && got.generated == 0 {
+			wrong = append(wrong, fmt.Sprintf("further column %q must allow NULL or have a default", got.name))
+		}
+	}
+	return wrong
+}
+
+// hasKey reports whether a unique index has LeaseName as its only column.
+func (s *Store) hasKey(ctx context.Context) (bool, error) {
+	keys := map[int][]string{}
+	err := s.look(ctx, keysSQL, func(rows *sql.Rows) error {
+		var index int
+		var name string
+		err := rows.Scan(&index, &name)
+		keys[index] = append(keys[index], name)
+		return err
+	})
+	isName := func(key []string) bool { return len(key) == 1 && strings.EqualFold(key[0], "LeaseName") }
+	return slices.ContainsFunc(slices.Collect(maps.Values(keys)), isName), err
+}
+
+// settings are the settings of the database.
+type settings struct {
+	level                           int
+	durability, collation, snapshot sql.NullString
+	rowVersions                     bool // READ_COMMITTED_SNAPSHOT
+	babelfish                       bool // the server is PostgreSQL with Babelfish
+}
+
+func (s *Store) readSettings(ctx context.Context) (set settings, err error) {
+	err = s.look(ctx, databaseSQL, sqlpool.Into(&set.level, &set.durability, &set.collation, &set.rowVersions, &set.snapshot, &set.babelfish))
+	return set, err
+}
+
+// oldLevel reports whether the database lacks OPENJSON. Babelfish always has it.
+func (set settings) oldLevel() bool { return set.level < 130 && !set.babelfish }
+
+func (set settings) forgetful() bool { return strings.EqualFold(set.durability.String, "FORCED") }
+
+// unsafeSettings lists the settings that make leases fail or unsafe.
+func (s *Store) unsafeSettings(ctx context.Context) (wrong []string, err error) {
+	set, err := s.readSettings(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if set.oldLevel() {
+		wrong = append(wrong, fmt.Sprintf("the compatibility level of the database is %d, and OPENJSON needs 130", set.level))
+	}
+	if set.forgetful() {
+		wrong = append(wrong, "the database has DELAYED_DURABILITY = FORCED: a crash or a failover would forget leases that were granted")
+	}
+	return wrong, nil
 }

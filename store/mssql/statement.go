@@ -2,7 +2,7 @@ package mssql
 
 import "github.com/aaravsoft/leasehold/store/internal/sweep"
 
-// columns lists the table's columns, in the order of every answer (see row.go).
+// columns lists the table's columns, in the order of every answer (see [answer]).
 const columns = `LeaseName, OwnerInstanceId, AcquiredAtUtc, RenewedAtUtc, ExpiresAtUtc, Metadata`
 
 // Conditions and values that several statements share. They use @owner, @now, @ttl and @until, which is @now + @ttl.

@@ -2,7 +2,12 @@ package postgres
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // schemaLock lets one transaction at a time run the scripts. The server refuses two changes of one catalog row at once.
@@ -75,4 +80,115 @@ func Grants(cfg Config, role string) (string, error) {
 		"GRANT USAGE ON SCHEMA " + quote(t.schema) + to +
 		"GRANT SELECT, INSERT, UPDATE, DELETE ON " + t.String() + to +
 		"GRANT USAGE ON SEQUENCE " + t.tokens() + to, nil
+}
+
+const existsSQL = `SELECT to_regnamespace($1) IS NOT NULL, to_regclass($2) IS NOT NULL AND to_regclass($3) IS NOT NULL`
+
+// differencesSQL lists what is wrong with the table $1, its sequence $2, or the database. Additional columns are fine
+// if they need no value.
+const differencesSQL = `WITH wanted (name, type) AS (VALUES ('name', 'text'), ('owner', 'text'), ('acquired', 'timestamp with time zone'),
+	('renewed', 'timestamp with time zone'), ('expires', 'timestamp with time zone'), ('metadata', 'text')
+), found AS (
+	SELECT a.*, a.attname::text AS name, format_type(a.atttypid, a.atttypmod) AS type, c.collisdeterministic AS exact
+	FROM pg_attribute AS a LEFT JOIN pg_collation AS c ON c.oid = a.attcollation
+	WHERE a.attrelid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped
+)
+SELECT format('column %s is missing', w.name) FROM wanted AS w WHERE NOT EXISTS (SELECT FROM found AS f WHERE f.name = w.name)
+UNION ALL SELECT format('column %s is of type %s, not %s', w.name, f.type, w.type) FROM wanted AS w JOIN found AS f USING (name) WHERE f.type <> w.type
+UNION ALL SELECT format('the collation of column %s takes different texts for equal', f.name) FROM found AS f WHERE f.name IN ('name', 'owner') AND NOT f.exact
+UNION ALL SELECT 'column metadata must allow NULL' FROM found AS f WHERE f.name = 'metadata' AND f.attnotnull
+UNION ALL SELECT format('further column %s must allow NULL or have a default', f.name) FROM found AS f
+	WHERE f.name NOT IN (SELECT name FROM wanted) AND f.attnotnull AND NOT f.atthasdef AND f.attidentity = ''
+UNION ALL SELECT 'the column name alone must be the primary key: without it a name can have two holders' WHERE NOT EXISTS (
+	SELECT FROM pg_index AS i JOIN found AS f ON f.attnum = i.indkey[0] WHERE i.indrelid = to_regclass($1) AND f.name = 'name'
+		AND i.indnkeyatts = 1 AND i.indisunique AND i.indisvalid AND i.indimmediate AND i.indpred IS NULL)
+UNION ALL SELECT CASE relpersistence WHEN 'u' THEN 'it is UNLOGGED: a crash or a failover would empty it' ELSE 'it is no ordinary table' END
+	FROM pg_class WHERE oid = to_regclass($1) AND (relkind <> 'r' OR relpersistence <> 'p')
+UNION ALL SELECT 'row-level security hides rows from this user' WHERE row_security_active(to_regclass($1))
+UNION ALL SELECT 'the sequence of tokens must count upwards, with CACHE 1 and NO CYCLE'
+	FROM pg_sequence WHERE seqrelid = to_regclass($2) AND (seqincrement < 1 OR seqcache <> 1 OR seqcycle)
+UNION ALL SELECT format('the client encoding of the connections is %s, but the driver sends UTF8', current_setting('client_encoding'))
+	WHERE current_setting('client_encoding') <> 'UTF8'
+UNION ALL SELECT format('the encoding of the database is %s, not UTF8', current_setting('server_encoding')) WHERE current_setting('server_encoding') <> 'UTF8'`
+
+// EnsureSchema creates the table, its sequence and their schema if they are missing. If the table exists, EnsureSchema
+// checks it, and does not change it. Many processes may call it at once. If everything exists, the user does not need
+// permission to create anything.
+//
+// EnsureSchema also sets the sequence of tokens forward to the server's time. So tokens keep growing after a backup was
+// restored, or after an upgrade by logical replication. That needs the permission UPDATE on the sequence, which its owner
+// has. Without it, or in a session that may only read, EnsureSchema leaves the sequence alone.
+//
+// One error of class [store.ErrMisconfigured] lists all differences.
+func (s *Store) EnsureSchema(ctx context.Context) error {
+	if err := s.server.EnsureSchema(ctx); err != nil {
+		return err
+	}
+	_, mayUpdate, err := s.checkTokens(ctx)
+	if err != nil || !mayUpdate {
+		return err
+	}
+	return s.pool.script(ctx, "set the tokens forward", s.table.script("SELECT "+schemaLock+"; SELECT "+startTokens))
+}
+
+// Grant runs the script of [Grants] for a role. The Store's own user must own the table.
+func (s *Store) Grant(ctx context.Context, role string) error {
+	script, err := Grants(Config{Schema: s.table.schema, Table: s.table.name}, role)
+	if err != nil {
+		return err
+	}
+	err = s.pool.script(ctx, "grant", script)
+	if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && strings.HasPrefix(refusal.Code, "42") { // a name or a permission
+		return s.server.NotGranted(role, refusal)
+	}
+	return err
+}
+
+func (s *Store) create(ctx context.Context) error {
+	schema, _, err := s.exists(ctx)
+	if err != nil {
+		return err
+	}
+	script := schemaSQL
+	if schema { // CREATE SCHEMA needs permission even if the schema exists
+		script = strings.Replace(script, createSchemaSQL, "", 1)
+	}
+	return s.pool.script(ctx, "create the table", s.table.script(script))
+}
+
+// tokensSQL says whether the sequence was not started by the script, and whether this user may set it. It skips one that
+// this user cannot read, and one that is too small for a time.
+const tokensSQL = `SELECT coalesce(last_value, start_value) < ` + firstToken + `,
+	has_sequence_privilege(to_regclass($1), 'UPDATE') AND current_setting('transaction_read_only') = 'off' FROM pg_sequences
+WHERE schemaname = $2 AND sequencename = $3 AND has_sequence_privilege(to_regclass($1), 'USAGE, SELECT') AND max_value > 10 * ` + firstToken
+
+// checkTokens reports whether the sequence has started again at 1, and whether this user can set it forward.
+func (s *Store) checkTokens(ctx context.Context) (restarted, mayUpdate bool, err error) {
+	err = s.pool.ask(ctx, "check the tokens", tokensSQL, []any{s.table.tokens(), s.table.schema, s.table.name + tokenSuffix}, &restarted, &mayUpdate)
+	return restarted, mayUpdate, err
+}
+
+// exists reports whether the schema exists, and whether the table and its sequence do.
+func (s *Store) exists(ctx context.Context) (schema, table bool, err error) {
+	err = s.pool.ask(ctx, "look for the table", existsSQL, []any{quote(s.table.schema), s.table.String(), s.table.tokens()}, &schema, &table)
+	return schema, table, err
+}
+
+// examine reports whether the table and its sequence exist, and lists what is wrong with them.
+func (s *Store) examine(ctx context.Context) (exists bool, wrong []string, err error) {
+	if _, exists, err = s.exists(ctx); err == nil && exists {
+		wrong, err = s.texts(ctx, "check the table", differencesSQL, s.table.String(), s.table.tokens())
+	}
+	return exists, wrong, err
+}
+
+// texts returns the answer of a catalog query with one column.
+func (s *Store) texts(ctx context.Context, op, sql string, args ...any) (list []string, err error) {
+	err = s.pool.query(ctx, call{op: op, other: true, cancel: true, sql: sql, args: args}, func(rows pgx.Rows) error {
+		var one string
+		err := rows.Scan(&one)
+		list = append(list, one)
+		return err
+	})
+	return list, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/aaravsoft/leasehold/internal/dsn"
 	"github.com/aaravsoft/leasehold/internal/secret"
 	"github.com/aaravsoft/leasehold/internal/secret/pgpass"
 )
@@ -78,4 +79,29 @@ func (a *address) reread(ctx context.Context, c *pgconn.Config) *pgconn.Config {
 // tlsConfigs returns the TLS settings of each attempt of a login. They are nil for an attempt without encryption.
 func tlsConfigs(c *pgconn.Config) []*tls.Config {
 	return column(loginAttempts(c), func(a *pgconn.FallbackConfig) *tls.Config { return a.TLSConfig })
+}
+
+// driverText returns the string for one call of the driver's parser. If the file of the certificate authority has a byte
+// order mark, which psql accepts and the driver does not, the string names a copy. remove deletes that.
+func (a *address) driverText() (text string, remove func()) {
+	plain := secret.CopyPEM(a.authorityFile())
+	if plain == "" {
+		return a.text, func() {}
+	}
+	text = a.text + " sslrootcert='" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(plain) + "'" // the last one counts
+	if u, err := dialect.ParseURL(a.text); err == nil {
+		text = u.With("sslrootcert", plain).String()
+	}
+	return text, func() { _ = os.Remove(plain) }
+}
+
+// authorityFile returns the file that the driver will read, or "" if that is not certain.
+func (a *address) authorityFile() string {
+	if file, found := (dsn.URL{Params: a.params}).Param("sslrootcert"); found {
+		return file
+	}
+	if a.param("service")+os.Getenv("PGSERVICE") != "" {
+		return "" // the service may name another one
+	}
+	return os.Getenv("PGSSLROOTCERT")
 }

@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/aaravsoft/leasehold/store"
@@ -27,4 +28,50 @@ func (s *Store) Advice() string {
 		warnings.Add(d.finding())
 	}
 	return warnings.Advice()
+}
+
+// lowSpace is when a disk counts as nearly full. The file needs only kilobytes, but other programs write too.
+const lowSpace = 50 << 20
+
+// disk describes the disk of a file.
+type disk struct {
+	fileSystem
+	free uint64
+}
+
+// fileSystem is a kind of file system. The zero value is a local one.
+type fileSystem struct {
+	name  string
+	reach reach
+}
+
+// reach says whether other machines can use a file system.
+type reach int
+
+const (
+	local reach = iota
+	remote
+	unknown
+)
+
+// finding says whether SQLite's locks exclude all who can use the file. They rest on shared memory, so they exclude only
+// the processes of one machine.
+func (f fileSystem) finding() store.Finding {
+	const remedy = "two machines that use the file would both hold a lock; move it to a local disk, or use a database server"
+	switch f.reach {
+	case remote:
+		return store.Finding{Check: "disk", Found: "the file is on a network file system (" + f.name + ")", Remedy: remedy, Problem: true}
+	case unknown:
+		return store.Finding{Check: "disk", Found: "cannot tell whether other machines share the file system (" + f.name + ")", Remedy: remedy}
+	default:
+		return store.Finding{Check: "disk", Found: "the file system is local"}
+	}
+}
+
+func (d disk) findings() []store.Finding {
+	space := store.Finding{Check: "space", Found: fmt.Sprintf("%d MB are free", d.free>>20)}
+	if d.free < lowSpace {
+		space.Remedy = "free some space: on a full disk no lock can be taken or renewed"
+	}
+	return []store.Finding{d.finding(), space}
 }

@@ -1,6 +1,25 @@
 package sqlite
 
-import "golang.org/x/sys/unix"
+import (
+	"errors"
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+func sinceBoot() int64 { return clockGettime(unix.CLOCK_BOOTTIME) }
+
+// bootID identifies this boot and the time namespace. The boot clocks of two containers on one machine can differ by an
+// offset, and must then not be compared. Kernels without time namespaces do not have this file.
+func bootID() string {
+	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil {
+		return ""
+	}
+	namespace, _ := os.Readlink("/proc/self/ns/time")
+	return strings.TrimSpace(string(id)) + " " + namespace
+}
 
 // fileSystems are those that may not be local, by the type that statfs reports. The numbers without a name in package
 // unix are those that GNU coreutils lists for stat.
@@ -37,4 +56,22 @@ func diskOf(path string) (d disk, ok bool) {
 		return d, false
 	}
 	return disk{fileSystems[uint32(s.Type)], s.Bavail * uint64(s.Bsize)}, true
+}
+
+// accessible returns an error if this user may no longer open the file. An open descriptor keeps working after a change
+// of the file's mode, so SQLite would not notice.
+func accessible(path string) error {
+	const mode = unix.R_OK | unix.W_OK
+	err := unix.Faccessat(unix.AT_FDCWD, path, mode, unix.AT_EACCESS)
+	if err != nil && !hasFaccessat2() && unix.Getuid() == unix.Geteuid() && unix.Getgid() == unix.Getegid() {
+		// That answer came from the file's mode alone. The kernel also knows access control lists.
+		return unix.Access(path, mode)
+	}
+	return err
+}
+
+// hasFaccessat2 is false before Linux 5.8, and in containers that forbid newer system calls.
+func hasFaccessat2() bool {
+	err := unix.Faccessat2(unix.AT_FDCWD, "/", unix.F_OK, unix.AT_EACCESS)
+	return !errors.Is(err, unix.ENOSYS) && !errors.Is(err, unix.EPERM)
 }

@@ -6,6 +6,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// sinceBoot reads the only clock of macOS that includes sleep and does not follow a time server.
+func sinceBoot() int64 { return clockGettime(unix.CLOCK_MONOTONIC_RAW) }
+
+// bootID does not use kern.boottime, which changes with the wall clock.
+func bootID() string {
+	id, _ := unix.Sysctl("kern.bootsessionuuid") // "" after an error
+	return id
+}
+
 // diskOf describes the disk of a file. ok is false if the system does not say.
 func diskOf(path string) (d disk, ok bool) {
 	var s unix.Statfs_t
