@@ -3,7 +3,7 @@ package peers
 import (
 	"context"
 	"fmt"
-	"slices"
+	"log/slog"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -23,7 +23,7 @@ const (
 	turnLasts = time.Second
 )
 
-// load is the work of request handlers: each locks and unlocks a name of its own, again and again.
+// load is the work of request handlers: each locks and unlocks a name of its own, again and again, with a deadline.
 type load struct {
 	callers int
 	away    time.Duration // added to each round trip
@@ -104,8 +104,7 @@ func (s servers) compare(b *testing.B, l load, clients ...func(*testing.B, load)
 		}
 		medians = nil
 		for _, r := range rates {
-			slices.Sort(r)
-			medians = append(medians, r[turns/2])
+			medians = append(medians, median(r))
 		}
 		b.ReportMetric(0, "ns/op")
 	})
@@ -121,7 +120,9 @@ func rate(b *testing.B, c cycle, callers int, lasts time.Duration) float64 {
 		name := fmt.Sprint("order/", i)
 		all.Go(func() error {
 			for ; time.Since(began) < lasts; done.Add(1) {
-				if err := c(context.Background(), name); err != nil {
+				request, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+				err := c(request, name)
+				if cancel(); err != nil {
 					return err
 				}
 			}
@@ -162,7 +163,7 @@ func (s servers) createTable(b *testing.B, name string) {
 func openClient(b *testing.B, url string) *mutex.Client {
 	st, err := postgres.Open(url, postgres.Config{})
 	require.NoError(b, err)
-	locks, err := mutex.New(st, mutex.Config{})
+	locks, err := mutex.New(st, mutex.Config{Logger: slog.Default()})
 	require.NoError(b, err)
 	b.Cleanup(func() {
 		require.NoError(b, locks.Close(context.Background()))
