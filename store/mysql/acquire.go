@@ -7,6 +7,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/server"
+	"github.com/aaravsoft/leasehold/store/internal/share"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 
@@ -36,7 +37,7 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (lease store.Lease, 
 // acquire tries again as long as other sessions change the rows between its steps.
 func (s *Store) acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
 	insert := s.inserts
-	if c.Waited > 0 { // the polls for many awaited names come together, and must not delay the callers of free names
+	if share.IsPoll(c) {
 		insert = s.turns
 	}
 	next, failure := insert, locked("acquire")

@@ -27,6 +27,24 @@ func (h *home) counting() (*mysql.Store, *atomic.Int64) {
 	})), &texts
 }
 
+func TestOnlyAPollLooksForItsPlace(t *testing.T) {
+	h := newHome(t)
+	var looked atomic.Bool
+	s := h.closing(mysql.OpenRewriting(h.url(), mysql.Config{}, func(text string) string {
+		if strings.Contains(text, "INTO @placed") {
+			looked.Store(true)
+		}
+		return text
+	}))
+	for _, waited := range []time.Duration{50 * time.Microsecond, time.Second} { // the first request of a Lock, and a later one
+		c := claim(waited.String())
+		c.Waits, c.Waited = true, waited
+		_, err := s.Acquire(t.Context(), c)
+		require.NoError(t, err)
+		require.Equal(t, waited == time.Second, looked.Load(), waited)
+	}
+}
+
 func TestEachUsualCallIsOneRoundTrip(t *testing.T) {
 	h := newHome(t)
 	s, texts := h.counting()

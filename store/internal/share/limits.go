@@ -1,6 +1,10 @@
 package share
 
-import "time"
+import (
+	"time"
+
+	"github.com/aaravsoft/leasehold/store"
+)
 
 // The limits of the shared statements of a server.
 const (
@@ -12,3 +16,7 @@ const (
 	// and for a fast server to answer.
 	Briefly = 50 * time.Millisecond
 )
+
+// IsPoll reports whether a claim has waited for its name. Polls have a queue of their own: those for many names come together,
+// and must not delay the Lock of a free one. Even the first request of a Lock has waited for some microseconds.
+func IsPoll(c store.Claim) bool { return c.Waited >= time.Millisecond }
