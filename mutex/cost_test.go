@@ -2,6 +2,7 @@ package mutex_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"runtime"
@@ -38,6 +39,21 @@ func TestHeldLockNeedsLittleMemory(t *testing.T) {
 	for _, g := range guards {
 		require.NoError(t, g.Unlock())
 	}
+	require.NoError(t, locks.Close(t.Context()))
+}
+
+func TestFreeNameNeedsFewAllocations(t *testing.T) {
+	locks, err := mutex.New(memory.New(), mutex.Config{Logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	request, cancel := context.WithTimeout(t.Context(), time.Hour)
+	defer cancel()
+	allocations := testing.AllocsPerRun(1000, func() {
+		g, lockErr := locks.Lock(request, "order")
+		err = errors.Join(err, lockErr, g.Unlock())
+	})
+	require.NoError(t, err)
+	t.Logf("%v allocations for a Lock and its Unlock", allocations)
+	assert.LessOrEqual(t, allocations, 115.0)
 	require.NoError(t, locks.Close(t.Context()))
 }
 
