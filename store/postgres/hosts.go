@@ -79,12 +79,13 @@ func (s *Store) openEach(each []address) (nodes []server.Replica) {
 // as long as it accepts logins.
 func (p *pool) followPrimary(cfg *pgxpool.Config, at *address, dialer *net.Dialer) {
 	all := hostsOf(&cfg.ConnConfig.Config)
-	list := hosts.New(column(all, host.String), func(ctx context.Context, i int) error {
+	list := hosts.New(column(all, host.String), cfg.ConnConfig.DialFunc, func(ctx context.Context, i int, dial hosts.Dial) error {
 		c := cfg.ConnConfig.Config.Copy()
 		if err := at.readSecrets(ctx, c); err != nil {
 			return err
 		}
 		useHosts(c, all[i])
+		c.DialFunc = dial
 		return p.probe(ctx, c)
 	})
 	prepare := cfg.BeforeConnect

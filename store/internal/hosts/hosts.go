@@ -11,6 +11,7 @@ package hosts
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -18,17 +19,21 @@ import (
 	"github.com/aaravsoft/leasehold/internal/limits"
 )
 
-// patience is when a call is overdue, how long its host then gets for a commit, and the time between two probes of a
-// host. Together that is at most 1.5 s from a failover to the next login.
+// patience is when a call is overdue, how long its host may then be silent in a probe, and the time between two probes of
+// a host. Together that is at most 1.5 s from a failover to the next login.
 const patience = 500 * time.Millisecond
 
-// Probe logs in to a host by its number in the address, and commits a change that leaves nothing behind. It must return
-// when ctx ends.
-type Probe func(ctx context.Context, host int) error
+// Dial opens a connection.
+type Dial = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// Probe logs in to a host by its number in the address, and commits a change that leaves nothing behind. It must use dial,
+// and return when ctx ends.
+type Probe func(ctx context.Context, host int, dial Dial) error
 
 // List is the hosts of an address.
 type List struct {
 	names []string
+	dial  Dial
 	probe Probe
 
 	turn chan struct{} // full while a call searches, so the probes do not grow with the overdue calls
@@ -39,8 +44,8 @@ type List struct {
 }
 
 // New returns a List in the order of the names.
-func New(names []string, probe Probe) *List {
-	l := &List{names: names, probe: probe, turn: make(chan struct{}, 1), due: make([]time.Time, len(names))}
+func New(names []string, dial Dial, probe Probe) *List {
+	l := &List{names: names, dial: dial, probe: probe, turn: make(chan struct{}, 1), due: make([]time.Time, len(names))}
 	for host := range names {
 		l.visits = append(l.visits, l.newVisit(host))
 	}
@@ -123,21 +128,16 @@ func (v *Visit) search(ctx context.Context) {
 		return
 	}
 	// The other hosts come first. So a primary that is only overloaded gets no further logins, as long as they are standbys.
-	for {
-		other, found := l.another(ctx, v.Host)
-		if !found {
-			return
-		}
+	for other := l.another(ctx, v.Host); ctx.Err() == nil; other = l.another(ctx, v.Host) {
 		// The call may be waiting for a locked row, or the whole cluster may have stood still until now.
 		if !l.commits(ctx, v.Host, patience) && ctx.Err() == nil {
-			l.leave(v, other)
-			return
+			l.leave(v, other) // that ends ctx
 		}
 	}
 }
 
-// another probes all hosts but one, again and again, until one of them commits or ctx ends.
-func (l *List) another(ctx context.Context, except int) (host int, found bool) {
+// another probes all hosts but one, again and again, and returns the first that commits. If ctx ends first, it returns -1.
+func (l *List) another(ctx context.Context, except int) int {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -155,23 +155,40 @@ func (l *List) another(ctx context.Context, except int) (host int, found bool) {
 	}
 	select {
 	case host := <-fit:
-		return host, true
+		return host
 	case <-ctx.Done():
-		return 0, false
+		return -1
 	}
 }
 
-// commits probes a host as soon as that is due, and reports whether it has committed within the limit.
-func (l *List) commits(ctx context.Context, host int, limit time.Duration) bool {
+// commits probes a host as soon as that is due, and reports whether it has committed. Only its silence is limited, because
+// a probe takes up to ten round trips, and the host may be far away.
+func (l *List) commits(ctx context.Context, host int, silence time.Duration) bool {
 	select {
 	case <-time.After(time.Until(l.due[host])):
 	case <-ctx.Done():
 		return false
 	}
 	l.due[host] = time.Now().Add(patience)
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	return l.probe(ctx, host) == nil
+	limit := time.AfterFunc(silence, cancel)
+	defer limit.Stop()
+	return l.probe(ctx, host, func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := l.dial(ctx, network, address)
+		return socket{conn, func() { limit.Reset(silence) }}, err
+	}) == nil
+}
+
+// socket reports each wait for the host.
+type socket struct {
+	net.Conn
+	waits func()
+}
+
+func (s socket) Read(b []byte) (int, error) {
+	s.waits()
+	return s.Conn.Read(b)
 }
 
 // leave ends a visit. From now on its host is the last one to try, and better the first.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,18 +19,46 @@ import (
 // node is a host whose behaviour depends on the time since the start of the test.
 type node struct {
 	refusesUntil, hangsUntil time.Duration
+	roundTrip                time.Duration // a probe needs ten
 	probes                   atomic.Int64
+}
+
+// wire is a connection on which each answer takes its time.
+type wire struct {
+	net.Conn
+	ctx       context.Context
+	roundTrip time.Duration
+}
+
+func (w wire) Read([]byte) (int, error) {
+	select {
+	case <-time.After(w.roundTrip):
+		return 0, nil
+	case <-w.ctx.Done():
+		return 0, w.ctx.Err()
+	}
 }
 
 const ever = 1000 * time.Hour
 
 func listOf(nodes ...*node) *List {
 	start := time.Now()
-	return New([]string{"a", "b", "c"}, func(ctx context.Context, host int) error {
+	names := []string{"a", "b", "c"}
+	dial := func(ctx context.Context, _, name string) (net.Conn, error) {
+		return wire{ctx: ctx, roundTrip: nodes[slices.Index(names, name)].roundTrip}, nil
+	}
+	return New(names, dial, func(ctx context.Context, host int, dial Dial) error {
 		n := nodes[host]
 		n.probes.Add(1)
 		if time.Since(start) < n.refusesUntil {
 			return errors.New("read-only")
+		}
+		conn, err := dial(ctx, "tcp", names[host])
+		for i := 0; i < 10 && err == nil; i++ {
+			_, err = conn.Read(nil)
+		}
+		if err != nil {
+			return err
 		}
 		select {
 		case <-time.After(n.hangsUntil - time.Since(start) + time.Millisecond):
@@ -82,6 +112,7 @@ func TestHostIsKept(t *testing.T) {
 		nodes []*node
 	}{
 		"it commits, and the call waits for a row": {time.Minute, []*node{{}, {}, {}}},
+		"it commits, and is far away":              {time.Minute, []*node{{roundTrip: patience * 9 / 10}, {}, {}}},
 		"no other host commits":                    {time.Minute, []*node{{hangsUntil: ever}, {refusesUntil: ever}, {hangsUntil: ever}}},
 		"the whole cluster has stood still":        {time.Minute, []*node{{hangsUntil: 5*time.Second + patience/2}, {hangsUntil: 5 * time.Second}, {hangsUntil: ever}}},
 		"it answers the call, but not the probe":   {2*patience - time.Millisecond, []*node{{hangsUntil: ever}, {}, {}}},
