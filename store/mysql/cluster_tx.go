@@ -3,15 +3,10 @@ package mysql
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 
 	"github.com/aaravsoft/leasehold/store"
-	"github.com/aaravsoft/leasehold/store/internal/server"
 )
-
-// touchSQL changes the row of a fence, so that the cluster commits either this transaction or a takeover on another node.
-const touchSQL = `UPDATE %s FORCE INDEX (PRIMARY) SET renewed = renewed + INTERVAL 1 MICROSECOND WHERE name = UNHEX(?) AND owner = UNHEX(?) AND acquired = ?`
 
 // knownCluster logs in if no login has told the cluster yet: a grant may come from another Store.
 func (s *Store) knownCluster(ctx context.Context) (_ cluster, err error) {
@@ -19,19 +14,6 @@ func (s *Store) knownCluster(ctx context.Context) (_ cluster, err error) {
 		_, err = s.pairs(ctx, "log in", "SELECT 1, 1")
 	}
 	return s.seen.load(), err
-}
-
-// mustTouch reports whether the transaction of find needs touchSQL.
-func (c cluster) mustTouch(ctx context.Context, find server.Finder) (bool, error) {
-	if c != onePrimary {
-		return c.severalWrite(), nil
-	}
-	// A group can change its mode at any time, while the store keeps its connections.
-	err := find(ctx, "SELECT 1 FROM DUAL WHERE NOT @@group_replication_single_primary_mode")
-	if errors.Is(err, sql.ErrNoRows) {
-		return false, nil
-	}
-	return true, err
 }
 
 // fresh returns the variable and its value with which a node first applies all that the cluster has committed, before each
