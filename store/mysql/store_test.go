@@ -60,32 +60,37 @@ func TestEachUsualCallIsOneRoundTrip(t *testing.T) {
 	require.EqualValues(t, 5, texts.Load())
 }
 
-func TestLargestClaimsShareStatements(t *testing.T) {
+// A full statement of such claims takes the server half a second of CPU time, which a busy machine may not have within the
+// store's time limit. So the server checks that the request and the answer for one claim would fit that many times.
+func TestFullStatementOfTheLargestClaimsFits(t *testing.T) {
+	h := newHome(t)
+	fits := fmt.Sprintf(", IF(%d * GREATEST(LENGTH(@claims), LENGTH(@rows)) < LEAST(@@group_concat_max_len, @@max_allowed_packet), @rows, NULL)", store.MaxBatch)
+	s := h.closing(mysql.OpenRewriting(h.url(), mysql.Config{}, func(text string) string { return strings.Replace(text, "@chosen, @rows", "@chosen"+fits, 1) }))
+	s.UseLists()
+	c := store.Claim{Name: strings.Repeat("名", 200), Owner: strings.Repeat("主", 128), Metadata: strings.Repeat("注", 1024), TTL: 35 * 24 * time.Hour}
+	lease, err := s.Acquire(t.Context(), c)
+	require.NoError(t, err)
+	require.Equal(t, c.TTL, lease.Left)
+	results, err := s.Renew(t.Context(), []store.Claim{c})
+	require.NoError(t, one(results, err))
+	require.Equal(t, c.Metadata, results[0].Lease.Metadata)
+	left, err := s.Finish(t.Context(), c, c.TTL)
+	require.NoError(t, err)
+	require.Equal(t, left.Acquired.Add(c.TTL), left.Expires)
+}
+
+func TestCallersShareStatements(t *testing.T) {
 	h := newHome(t)
 	s, texts := h.counting()
-	claims := make([]store.Claim, store.MaxBatch)
 	var all sync.WaitGroup
-	for i := range claims {
-		claims[i] = store.Claim{
-			Name: strings.Repeat("名", 199) + string(rune('一'+i)), Owner: strings.Repeat("主", 128), Metadata: strings.Repeat("注", 1024), TTL: 35 * 24 * time.Hour,
-		}
+	for i := range store.MaxBatch {
 		all.Go(func() {
-			lease, err := s.Acquire(t.Context(), claims[i])
+			_, err := s.Acquire(t.Context(), claim(fmt.Sprint("job", i)))
 			assert.NoError(t, err)
-			assert.Equal(t, claims[i].TTL, lease.Left)
 		})
 	}
 	all.Wait()
-	require.Less(t, texts.Load(), int64(len(claims)))
-	results, err := s.Renew(t.Context(), claims)
-	require.NoError(t, err)
-	for i, r := range results {
-		require.NoError(t, r.Err)
-		require.Equal(t, claims[i].Metadata, r.Lease.Metadata)
-	}
-	left, err := s.Finish(t.Context(), claims[0], claims[0].TTL)
-	require.NoError(t, err)
-	require.Equal(t, left.Acquired.Add(claims[0].TTL), left.Expires)
+	require.Less(t, texts.Load(), int64(store.MaxBatch))
 }
 
 func TestAnswerThatTheServerHasCutIsNoLoss(t *testing.T) {
