@@ -22,6 +22,7 @@ import (
 type Dialect struct {
 	Form     string // the right form, for messages
 	schemes  []string
+	prefix   string          // may stand before a scheme
 	keys     []string        // the parameters that the driver reads
 	spelling map[role]string // how to say it to this driver
 
@@ -46,8 +47,8 @@ var dialects = []*Dialect{Postgres, SQLServer, MySQL}
 
 // Of returns the dialect that the scheme of an address names, in any case, or nil.
 func Of(address string) *Dialect {
-	scheme, _, _ := strings.Cut(strings.ToLower(Trim(address)), ":")
 	for _, d := range dialects {
+		scheme, _, _ := strings.Cut(strings.TrimPrefix(strings.ToLower(Trim(address)), d.prefix), ":")
 		if slices.Contains(d.schemes, scheme) {
 			return d
 		}
@@ -63,7 +64,7 @@ func padding(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' || r == '
 // IsURL reports whether the driver reads an address as a URL, once it is trimmed.
 func (d *Dialect) IsURL(address string) bool {
 	scheme, _, found := strings.Cut(Trim(address), "://")
-	return found && slices.Contains(d.schemes, scheme)
+	return found && slices.Contains(d.schemes, strings.TrimPrefix(scheme, d.prefix))
 }
 
 // Refuse returns an error of class [store.ErrInvalid] that says what is wrong with an address, and shows the right form.

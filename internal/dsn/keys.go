@@ -63,7 +63,8 @@ var SQLServer = &Dialect{
 // MySQL is the dialect of package mysqldsn, for MySQL and MariaDB. Its keys are those of the mysql client and of JDBC that
 // say where and how safely to connect, and those of go-sql-driver/mysql.
 var MySQL = &Dialect{
-	Form: "mysql://USER@HOST:PORT/DATABASE",
+	Form:   "mysql://USER@HOST:PORT/DATABASE",
+	prefix: "jdbc:",
 	schemes: []string{
 		"mysql", "mariadb",
 		// These say how JDBC chooses among several hosts. The store always uses one that can commit.

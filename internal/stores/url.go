@@ -10,8 +10,8 @@ import (
 
 // ParseURL parses the URL of a server. Its scheme may be in any case.
 func (k *Kind) ParseURL(address string) (dsn.URL, error) {
-	if scheme, rest := cutScheme(address); Of(address) == k {
-		address = scheme + ":" + rest
+	if scheme, rest, found := strings.Cut(address, "://"); found && Of(address) == k {
+		address = strings.ToLower(scheme) + "://" + rest
 	}
 	d := k.Dialect
 	u, err := d.ParseURL(strings.TrimSuffix(address, "#")) // an empty fragment: pgx would take it for a part of the last name

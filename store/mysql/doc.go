@@ -11,8 +11,8 @@
 //
 // # Addresses
 //
-// The scheme is mysql or mariadb. The driver's own form works too, also with a network or a TLS configuration that the
-// application has registered. Remove "jdbc:" from a URL of JDBC. These parameters count:
+// The scheme is mysql or mariadb, also after "jdbc:". The driver's own form works too, also with a network or a TLS
+// configuration that the application has registered. These parameters count:
 //
 //	ssl-mode            DISABLED, PREFERRED (the default), REQUIRED, VERIFY_CA or VERIFY_IDENTITY
 //	ssl-ca              a file with the certificate authorities; it implies VERIFY_CA
@@ -26,7 +26,7 @@
 //
 // # Clusters
 //
-// An address may name several hosts, also as JDBC does: mariadb:sequential://a,b:3307/shop. The Store uses the first one
+// An address may name several hosts, also as JDBC does: jdbc:mariadb:sequential://a,b:3307/shop. The Store uses the first one
 // that may write, and leaves it when it stops committing and another one commits.
 //
 // On Galera and in a group with several primaries, processes may use different nodes. A lock does not make the
