@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"maps"
 	"testing"
+	"time"
 
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/stretchr/testify/require"
@@ -25,14 +26,9 @@ type mysqlCluster struct {
 func startWriters(t testing.TB) cluster {
 	m, c := prepareMySQL(t, mysqltest.StartCluster(t))
 	c.outages = []outage{
-		{"kill -9", func() func() { return m.kill(0) }},
-		{"SIGSTOP", func() func() { return m.freeze(1) }},
-	}
-	if mysqltest.MariaDB() { // the members of a group talk through the port of their clients
-		c.outages = append(c.outages, outage{"cut off", func() func() {
-			heal, err := m.CutOff(t.Context(), 2)
-			return m.without(2, err, heal)
-		}})
+		{"kill -9", func() survival { return m.kill(0) }},
+		{"SIGSTOP", func() survival { return m.freeze(1) }},
+		{"cut off", func() survival { return m.cutOff(2) }},
 	}
 	return c
 }
@@ -41,9 +37,10 @@ func startGroup(t testing.TB) cluster {
 	m, c := prepareMySQL(t, mysqltest.StartGroup(t))
 	primary := func() int { return firstToCommit(t, m.pools, mysqlChange) }
 	c.outages = []outage{
-		{"kill -9 of the primary", func() func() { return m.kill(primary()) }},
-		{"SIGSTOP of the primary", func() func() { return m.freeze(primary()) }},
-		{"SIGSTOP of a secondary", func() func() { return m.freeze((primary() + 1) % 3) }},
+		{"kill -9 of the primary", func() survival { return m.kill(primary()) }},
+		{"SIGSTOP of the primary", func() survival { return m.freeze(primary()) }},
+		{"the primary is cut off", func() survival { return m.cutOff(primary()) }},
+		{"SIGSTOP of a secondary", func() survival { return m.freeze((primary() + 1) % 3) }},
 	}
 	return c
 }
@@ -86,22 +83,37 @@ func (m *mysqlCluster) pool(node int, parameters string) *sql.DB {
 	return db
 }
 
-func (m *mysqlCluster) kill(node int) (heal func()) {
+func (m *mysqlCluster) kill(node int) survival {
 	return m.without(node, m.Nodes[node].Kill(), func() error { return m.Restart(m.t.Context(), node) })
 }
 
-func (m *mysqlCluster) freeze(node int) (heal func()) {
+func (m *mysqlCluster) freeze(node int) survival {
 	return m.without(node, m.Nodes[node].Freeze(), m.Nodes[node].Thaw)
 }
 
-// without waits until the other nodes commit, after one was taken away with the result err.
-func (m *mysqlCluster) without(node int, err error, bringBack func() error) (heal func()) {
+func (m *mysqlCluster) cutOff(node int) survival {
+	reconnect, err := m.CutOff(m.t.Context(), node)
+	return m.without(node, err, reconnect)
+}
+
+// without waits until the other nodes commit, after one was taken away with the result err. A group gets a few commits
+// through before it stalls, so the end of the slowest among the first ten counts.
+func (m *mysqlCluster) without(node int, err error, bringBack func() error) survival {
 	require.NoError(m.t, err)
 	others := maps.Clone(m.pools)
 	delete(others, node)
-	firstToCommit(m.t, others, mysqlChange)
-	return func() {
+	var since time.Time
+	var slowest time.Duration
+	for range 10 {
+		began := time.Now()
+		firstToCommit(m.t, others, mysqlChange)
+		if took := time.Since(began); took > slowest {
+			since, slowest = time.Now(), took
+		}
+	}
+	return survival{since, func() {
+		require.NoError(m.t, m.AwaitLoss(m.t.Context(), node))
 		require.NoError(m.t, bringBack())
 		require.NoError(m.t, m.AwaitAll(m.t.Context()))
-	}
+	}}
 }

@@ -54,13 +54,13 @@ func startQuorum(t testing.TB) cluster {
 	require.NoError(t, err)
 	nothing := func(*pgtest.Server) error { return nil }
 	return cluster{open: func(first int) store.Store { return open(first) }, ledger: books, outages: []outage{
-		{"the primary is cut off from its standbys", func() func() { return q.failOver(nothing) }},
-		{"kill -9 of the primary", func() func() { return q.failOver((*pgtest.Server).Kill) }},
-		{"SIGSTOP of the primary", func() func() { return q.failOver((*pgtest.Server).Freeze) }},
-		{"SIGSTOP of a standby", func() func() {
+		{"the primary is cut off from its standbys", func() survival { return q.failOver(nothing) }},
+		{"kill -9 of the primary", func() survival { return q.failOver((*pgtest.Server).Kill) }},
+		{"SIGSTOP of the primary", func() survival { return q.failOver((*pgtest.Server).Freeze) }},
+		{"SIGSTOP of a standby", func() survival {
 			standby := q.nodes[(q.primary+1)%3]
 			require.NoError(t, standby.Freeze())
-			return standby.Thaw
+			return survival{time.Now(), standby.Thaw}
 		}},
 	}}
 }
@@ -87,7 +87,7 @@ func (q *quorum) await(node int, question string) {
 const noticeAfter = 5 * time.Second
 
 // failOver strikes the primary, stops its replication, and promotes the standby that has received more.
-func (q *quorum) failOver(strike func(*pgtest.Server) error) (heal func()) {
+func (q *quorum) failOver(strike func(*pgtest.Server) error) survival {
 	old := q.primary
 	require.NoError(q.t, strike(q.nodes[old]))
 	q.between[old].Refuse()
@@ -106,10 +106,10 @@ func (q *quorum) failOver(strike func(*pgtest.Server) error) (heal func()) {
 	require.NoError(q.t, q.nodes[standbys[1]].Set("primary_conninfo",
 		fmt.Sprintf("host=%s port=%s user=postgres application_name=%s sslmode=disable", host, port, nodeName(standbys[1]))))
 	q.ask(q.primary, "INSERT INTO Ledger VALUES ('change', 0)")
-	return func() {
+	return survival{time.Now(), func() {
 		require.NoError(q.t, q.nodes[old].Kill())
 		q.between[old].Accept()
 		require.NoError(q.t, q.nodes[old].Follow(q.t.Context(), q.nodes[q.primary], nodeName(old), q.between[q.primary].Address()))
 		q.await(q.primary, "SELECT count(*) = 2 FROM pg_stat_replication WHERE sync_state = 'quorum'")
-	}
+	}}
 }

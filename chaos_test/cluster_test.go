@@ -26,10 +26,16 @@ type cluster struct {
 	outages []outage
 }
 
-// outage is the loss of one node. begin returns when the other nodes have committed again.
+// outage is the loss of one node. begin returns when the other nodes commit again.
 type outage struct {
 	name  string
-	begin func() (heal func())
+	begin func() survival
+}
+
+// survival is a cluster that works without one node.
+type survival struct {
+	since time.Time
+	heal  func() // brings the node back
 }
 
 var clusters = []struct {
@@ -73,9 +79,10 @@ const (
 // clusterRun is the clients of a cluster.
 type clusterRun struct {
 	rec     *history.Recorder
-	grants  atomic.Int64    // of the contended names
-	healing atomic.Bool     // a node is catching up, which it might never do under the full load
-	granted [3]atomic.Int64 // when each client last got a free name, in Unix nanoseconds
+	grants  atomic.Int64              // of the contended names
+	healing atomic.Pointer[time.Time] // since when a node is coming back
+	granted [6]atomic.Int64           // when each holder and each competing client last got a lock, in Unix nanoseconds
+	slowest [3]time.Duration          // the longest wait of each holder for a free name; read it after the run
 }
 
 // outlive runs all outages, and goes on until there were enough grants. Each client holds one lock with cfg and ttl all the
@@ -89,7 +96,7 @@ func outlive(t testing.TB, c cluster, cfg mutex.Config, ttl time.Duration) (_ hi
 	all.Go(func() { r.rec.Pulse(ctx, "") })
 	var kept []*history.Guard
 	var clients []*history.Client
-	for i := range r.granted {
+	for i := range 3 {
 		st := c.open(i)
 		holder, err := history.NewClient(r.rec, fmt.Sprint("holder", i), st, history.Mutex(cfg))
 		require.NoError(t, err)
@@ -99,24 +106,24 @@ func outlive(t testing.TB, c cluster, cfg mutex.Config, ttl time.Duration) (_ hi
 		require.NoError(t, err)
 		kept, clients = append(kept, g), append(clients, holder, client)
 		all.Go(func() { r.takeFreeNames(ctx, i, holder) })
-		all.Go(func() { keepBooks(ctx, i, client, c.ledger) })
+		all.Go(func() { r.keepBooks(ctx, i, client, c.ledger) })
 		for worker := range 32 { // so many share their statements
-			all.Go(func() { r.compete(ctx, client, worker, rand.New(rand.NewPCG(uint64(i), uint64(worker)))) })
+			all.Go(func() { r.compete(ctx, 3+i, client, worker, rand.New(rand.NewPCG(uint64(i), uint64(worker)))) })
 		}
 	}
 	for _, o := range c.outages {
-		r.awaitAllClients(t)
+		r.awaitAllClients(t, time.Now())
 		began := time.Now()
-		heal := o.begin()
-		stood, took := time.Since(began), r.awaitAllClients(t)
+		s := o.begin()
+		stood, took := s.since.Sub(began), r.awaitAllClients(t, s.since)
 		t.Logf("%s: the cluster committed after %.1f s, and each client had a new lock %.1f s later", o.name, stood.Seconds(), took.Seconds())
 		resumed = max(resumed, took)
-		r.healing.Store(true)
-		heal()
-		r.healing.Store(false)
+		r.healing.Store(new(time.Now()))
+		s.heal()
+		t.Logf("the node was back after %.0f s", time.Since(*r.healing.Swap(nil)).Seconds())
 	}
 	for r.grants.Load() < clusterGrants {
-		r.awaitAllClients(t)
+		r.awaitAllClients(t, time.Now())
 	}
 	stop()
 	all.Wait()
@@ -133,35 +140,44 @@ func outlive(t testing.TB, c cluster, cfg mutex.Config, ttl time.Duration) (_ hi
 	c.ledger.close()
 	require.NoError(t, c.ledger.audit())
 	require.Positive(t, c.ledger.entered.Load())
-	t.Logf("%d contended grants in %.0f s; %v", r.grants.Load(), time.Since(start).Seconds(), c.ledger.counts())
+	t.Logf("%d contended grants in %.0f s; longest waits for a free name %v; %v", r.grants.Load(), time.Since(start).Seconds(), r.slowest, c.ledger.counts())
 	return r.rec.History(), resumed, lost
 }
 
-// awaitAllClients returns how long it takes until each client has got another free name.
-func (r *clusterRun) awaitAllClients(t testing.TB) time.Duration {
-	since := time.Now()
+// awaitAllClients returns how long after a moment each client has got another lock.
+func (r *clusterRun) awaitAllClients(t testing.TB, since time.Time) time.Duration {
 	for i := range r.granted {
 		require.Eventually(t, func() bool { return r.granted[i].Load() > since.UnixNano() }, never, 10*time.Millisecond, "client %d gets no lock", i)
 	}
 	return time.Since(since)
 }
 
+// pause lasts longer the longer a node has been catching up. Under a steady load, a slow one would never get there.
+func (r *clusterRun) pause(ctx context.Context, d time.Duration) {
+	if since := r.healing.Load(); since != nil {
+		d += time.Since(*since) / 20
+	}
+	pause(ctx, d)
+}
+
 func (r *clusterRun) takeFreeNames(ctx context.Context, i int, c *history.Client) {
 	var unlocks sync.WaitGroup // one without an answer must not delay the next Lock
 	defer unlocks.Wait()
 	for n := 0; ctx.Err() == nil; n++ {
+		began := time.Now()
 		if g, err := c.Lock(ctx, fmt.Sprint("free-", i, "-", n), 30*time.Second, never); err == nil {
 			r.granted[i].Store(time.Now().UnixNano())
+			r.slowest[i] = max(r.slowest[i], time.Since(began).Round(100*time.Millisecond))
 			unlocks.Go(func() { _ = g.Unlock() })
 		}
-		pause(ctx, 100*time.Millisecond)
+		r.pause(ctx, 100*time.Millisecond)
 	}
 }
 
-func (r *clusterRun) compete(ctx context.Context, c *history.Client, worker int, rng *rand.Rand) {
+func (r *clusterRun) compete(ctx context.Context, i int, c *history.Client, worker int, rng *rand.Rand) {
 	for ctx.Err() == nil {
-		if r.healing.Load() {
-			if pause(ctx, 200*time.Millisecond); worker > 0 {
+		if r.healing.Load() != nil {
+			if r.pause(ctx, 200*time.Millisecond); worker > 0 {
 				continue
 			}
 		}
@@ -170,14 +186,15 @@ func (r *clusterRun) compete(ctx context.Context, c *history.Client, worker int,
 			pause(ctx, 10*time.Millisecond)
 			continue
 		}
+		r.granted[i].Store(time.Now().UnixNano())
 		pause(g.Context(), time.Duration(rng.Int64N(int64(10*time.Millisecond))))
 		_ = g.Unlock()
 		r.grants.Add(1)
 	}
 }
 
-func keepBooks(ctx context.Context, i int, c *history.Client, l *ledger) {
-	for rng := rand.New(rand.NewPCG(uint64(i), 99)); ctx.Err() == nil; pause(ctx, 50*time.Millisecond) {
+func (r *clusterRun) keepBooks(ctx context.Context, i int, c *history.Client, l *ledger) {
+	for rng := rand.New(rand.NewPCG(uint64(i), 99)); ctx.Err() == nil; r.pause(ctx, 50*time.Millisecond) {
 		if g, err := c.Lock(ctx, "books", contendedTTL, time.Second); err == nil {
 			l.use(i, g, rng, 200*time.Millisecond)
 			_ = g.Unlock()

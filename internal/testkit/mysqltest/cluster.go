@@ -153,7 +153,8 @@ func (c *Cluster) startGroup(ctx context.Context) error {
 		if err := s.renew(); err != nil {
 			return err
 		}
-		join := "CHANGE REPLICATION SOURCE TO SOURCE_USER = 'admin' FOR CHANNEL 'group_replication_recovery'; START GROUP_REPLICATION"
+		const accounts = "SET sql_log_bin = 0; CREATE USER member0, member1, member2; GRANT ALL ON *.* TO member0, member1, member2; SET sql_log_bin = 1;"
+		join := fmt.Sprintf(accounts+"CHANGE REPLICATION SOURCE TO SOURCE_USER = 'member%d' FOR CHANNEL 'group_replication_recovery'; START GROUP_REPLICATION", i)
 		if i == 0 {
 			join = "SET GLOBAL group_replication_bootstrap_group = ON;" + join + "; SET GLOBAL group_replication_bootstrap_group = OFF"
 		}
@@ -166,14 +167,15 @@ func (c *Cluster) startGroup(ctx context.Context) error {
 
 var recovered = regexp.MustCompile(`Recovered position: *([^\s,]+)`)
 
-// Restart starts a node that was killed, and lets it join the others.
+// Restart starts a node that was killed, and lets it join the others. They must have dropped it: see [Cluster.AwaitLoss].
 func (c *Cluster) Restart(ctx context.Context, node int) error {
 	s := c.Nodes[node]
 	if !MariaDB() {
 		if err := s.upWith("--super-read-only"); err != nil {
 			return err
 		}
-		return s.await(ctx, "START GROUP_REPLICATION", "") // it fails until the group has expelled the former self of this node
+		_, err := s.Ask(ctx, "START GROUP_REPLICATION")
+		return err
 	}
 	// With its position the node gets only the commits that it has missed. To send all data would block another node.
 	out, err := exec.CommandContext(ctx, daemon(), append(s.arguments(), "--wsrep-recover")...).CombinedOutput()
@@ -184,13 +186,46 @@ func (c *Cluster) Restart(ctx context.Context, node int) error {
 	return s.upWith("--wsrep-start-position=" + string(position[1]))
 }
 
-// CutOff ends the connections between a node of Galera and its peers, until heal is called. Clients still reach it.
+// CutOff ends the connections between a node and its peers, until heal is called. Clients still reach it.
 func (c *Cluster) CutOff(ctx context.Context, node int) (heal func() error, err error) {
+	if !MariaDB() {
+		return func() error { return c.setLogins(ctx, node, "UNLOCK") }, c.setLogins(ctx, node, "LOCK")
+	}
 	isolate := func(on string) error {
 		_, err := c.Nodes[node].Ask(ctx, "SET GLOBAL wsrep_provider_options = 'gmcast.isolate="+on+"'")
 		return err
 	}
 	return func() error { return isolate("0") }, isolate("1")
+}
+
+// setLogins locks or unlocks the accounts with which a member of a group and its peers log in to each other. They use the
+// port of the clients, so no proxy can stand between them.
+func (c *Cluster) setLogins(ctx context.Context, node int, state string) error {
+	for i, s := range c.Nodes {
+		accounts := fmt.Sprintf("'member%d'", node)
+		if i == node {
+			accounts = fmt.Sprintf("'member%d', 'member%d'", (node+1)%3, (node+2)%3)
+		}
+		kills, err := s.Ask(ctx, "SET sql_log_bin = 0, @was = @@super_read_only; SET GLOBAL super_read_only = OFF;"+
+			"ALTER USER "+accounts+" ACCOUNT "+state+"; SET GLOBAL super_read_only = @was;"+
+			"SELECT CONCAT('KILL ', id, ';') FROM information_schema.processlist WHERE user IN ("+accounts+")")
+		if err == nil && state == "LOCK" {
+			_, err = s.Ask(ctx, kills)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AwaitLoss waits until the other nodes have dropped one. A group commits without it seconds before that.
+func (c *Cluster) AwaitLoss(ctx context.Context, node int) error {
+	s := c.Nodes[(node+1)%len(c.Nodes)]
+	if MariaDB() {
+		return s.awaitStatus(ctx, "wsrep_cluster_size", "2")
+	}
+	return s.await(ctx, "SELECT COUNT(*) FROM performance_schema.replication_group_members", "2")
 }
 
 // AwaitAll waits until each node works, and sees both others. One node's word is not enough: after a freeze it believes

@@ -167,13 +167,13 @@ func (s *Server) arguments() []string {
 func (s *Server) await(ctx context.Context, question, want string) error {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
-	for {
+	for pause := 10 * time.Millisecond; ; pause = min(pause*11/10, 200*time.Millisecond) { // each question is a login, and slows the server down
 		answer, err := s.Ask(ctx, question)
 		if err == nil && answer == want {
 			return nil
 		}
 		select {
-		case <-time.After(10 * time.Millisecond):
+		case <-time.After(pause):
 			continue
 		case <-s.exited:
 		case <-ctx.Done():
