@@ -25,15 +25,6 @@ const howToChooseStore = "to choose the store, put its address into $" + address
 
 func isSecret(arg string) bool { return address.IsServer(arg) && address.HasPassword(arg) }
 
-// hideAddresses keeps the arguments that have a password out of all messages.
-func (a *app) hideAddresses() {
-	for _, arg := range a.args {
-		if isSecret(arg) {
-			a.notices.Hide(arg)
-		}
-	}
-}
-
 // warnOfSecretName only warns, because any text is a valid name.
 func (a *app) warnOfSecretName(_ *cobra.Command, args []string) {
 	if len(args) > 0 && isSecret(args[0]) {

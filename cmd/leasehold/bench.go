@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/job"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/measure"
 	"github.com/aaravsoft/leasehold/mutex/tune"
@@ -19,14 +20,12 @@ import (
 type benchFlags struct {
 	json     bool
 	svg      string
-	duration duration
-
-	outage, takeover, stop, skew duration
-	goals                        tune.Goals
+	duration time.Duration
+	goals    tune.Goals
 }
 
 func (a *app) newBench() *cobra.Command {
-	f := benchFlags{duration: duration(20 * time.Second), outage: duration(10 * time.Second), takeover: -1}
+	f := benchFlags{duration: 20 * time.Second, goals: tune.Goals{Outage: 10 * time.Second, Takeover: -1}}
 	cmd := &cobra.Command{
 		Use:   "bench",
 		Short: "Measure the store, and recommend settings for it",
@@ -43,33 +42,32 @@ down. Otherwise keep the store's usual load: the slowest answers count.`,
   leasehold bench --json | jq .recommended.ttl_seconds`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			f.goals.Outage = max(time.Duration(f.outage), 1) // zero is the default there
-			f.goals.Takeover = max(time.Duration(f.takeover), 0)
-			f.goals.Stop, f.goals.Skew = time.Duration(f.stop), time.Duration(f.skew)
+			f.goals.Outage = max(f.goals.Outage, 1) // zero is the default there
+			f.goals.Takeover = max(f.goals.Takeover, 0)
 			return a.bench(cmd.Context(), f)
 		},
 	}
 	flags := cmd.Flags()
-	flags.Var(&f.outage, "outage", "locks survive `TIME` without an answer of the store")
-	flags.Var(&f.takeover, "takeover", "a crashed holder blocks the others for at most `TIME` (default: as long as --outage needs)")
-	flags.Var(&f.stop, "stop", "the work needs `TIME` to stop when the lock is lost")
-	flags.Var(&f.skew, "skew", "the clocks of the database's nodes differ by up to `TIME`")
+	flags.Var((*duration)(&f.goals.Outage), "outage", "locks survive `TIME` without an answer of the store")
+	flags.Var((*duration)(&f.goals.Takeover), "takeover", "a crashed holder blocks the others for at most `TIME` (default: as long as --outage needs)")
+	flags.Var((*duration)(&f.goals.Stop), "stop", "the work needs `TIME` to stop when the lock is lost")
+	flags.Var((*duration)(&f.goals.Skew), "skew", "the clocks of the database's nodes differ by up to `TIME`")
 	flags.IntVar(&f.goals.Held, "held", 500, "one process holds `COUNT` locks at once")
 	flags.IntVar(&f.goals.Rate, "rate", 10, "one process acquires `COUNT` locks per second")
-	flags.Var(&f.duration, "duration", "measure for `TIME`")
+	flags.Var((*duration)(&f.duration), "duration", "measure for `TIME`")
 	flags.BoolVar(&f.json, "json", false, "print one JSON object")
 	flags.StringVar(&f.svg, "svg", "", "draw the times into `FILE`")
 	return cmd
 }
 
 func (a *app) bench(ctx context.Context, f benchFlags) error {
-	if f.duration < duration(time.Second) {
-		return usagef("--duration is %v; it must be at least 1s", time.Duration(f.duration))
+	if f.duration < time.Second {
+		return usagef("--duration is %v; it must be at least 1s", f.duration)
 	}
 	if _, err := tune.Recommend(tune.Measured{}, f.goals); err != nil {
 		return &exitError{codeUsage, err} // the goals are impossible even with the fastest store
 	}
-	st, err := a.openExisting(ctx)
+	st, err := a.open(ctx, address.Existing)
 	if err != nil {
 		return err
 	}
@@ -88,9 +86,9 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 	measuring, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(measuring, stop) // a second ^C does not wait for the clean-up
-	m, err := measure.Run(measuring, st, time.Duration(f.duration), a.notices.Tell)
+	m, err := measure.Run(measuring, st, f.duration, a.notices.Tell)
 	if measuring.Err() != nil {
-		return &exitError{interrupted(syscall.SIGINT), err}
+		return &exitError{codeInterrupted, err}
 	}
 	if err != nil {
 		return err

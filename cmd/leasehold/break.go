@@ -1,9 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -14,13 +14,9 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-type breakFlags struct {
-	owner string
-	now   bool
-}
-
 func (a *app) newBreak() *cobra.Command {
-	var f breakFlags
+	var owner string
+	var now bool
 	cmd := &cobra.Command{
 		Use:   "break NAME --owner OWNER",
 		Short: "Take a lock from its holder",
@@ -43,24 +39,21 @@ holds it. It is 69 if the store is down, or an open transaction blocks the name.
 		Args:              nameArg,
 		ValidArgsFunction: a.completeName,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.breakLock(cmd.Context(), args[0], f)
+			return a.breakLock(cmd.Context(), store.Claim{Name: args[0], Owner: owner}, now)
 		},
 	}
-	cmd.Flags().StringVar(&f.owner, "owner", "", "the grant to break: `OWNER` as show prints it (required)")
-	cmd.Flags().BoolVar(&f.now, "now", false, "free the name at once, even if the holder may still be at work")
+	cmd.Flags().StringVar(&owner, "owner", "", "the grant to break: `OWNER` as show prints it (required)")
+	cmd.Flags().BoolVar(&now, "now", false, "free the name at once, even if the holder may still be at work")
 	_ = cmd.RegisterFlagCompletionFunc("owner", a.completeOwner) // fails only if the flag does not exist
 	return cmd
 }
 
-func (a *app) breakLock(ctx context.Context, name string, f breakFlags) error {
-	claim := store.Claim{Name: name, Owner: f.owner}
-	if f.owner != "" {
-		if err := claim.ValidateKey(); err != nil {
-			return err
-		}
+func (a *app) breakLock(ctx context.Context, claim store.Claim, now bool) error {
+	if err := claim.ValidateKey(); err != nil && claim.Owner != "" {
+		return err
 	}
-	st, err := a.openExisting(ctx)
-	if err != nil && f.owner == "" {
+	st, err := a.open(ctx, address.Existing)
+	if err != nil && claim.Owner == "" {
 		a.notices.Fault("--owner OWNER is missing")
 		return &exitError{codeUsage, err}
 	}
@@ -70,17 +63,18 @@ func (a *app) breakLock(ctx context.Context, name string, f breakFlags) error {
 	defer st.Close()
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
-	return explainWait(ctx, st, name, a.breakGrant(ctx, st, name, f))
+	switch {
+	case claim.Owner == "":
+		err = a.askOwner(ctx, st, claim.Name)
+	case now:
+		err = a.free(ctx, st, withoutEscapes(ctx, st, claim))
+	default:
+		err = a.breakGrant(ctx, st, withoutEscapes(ctx, st, claim))
+	}
+	return explainWait(ctx, st, claim.Name, err)
 }
 
-func (a *app) breakGrant(ctx context.Context, st address.Store, name string, f breakFlags) error {
-	if f.owner == "" {
-		return a.askOwner(ctx, st, name)
-	}
-	claim := withoutEscapes(ctx, st, store.Claim{Name: name, Owner: f.owner})
-	if f.now {
-		return a.free(ctx, st, claim)
-	}
+func (a *app) breakGrant(ctx context.Context, st address.Store, claim store.Claim) error {
 	l, err := st.Break(ctx, claim.Name, claim.Owner)
 	if errors.Is(err, store.ErrNotFound) {
 		return a.noMatch(ctx, st, claim)
@@ -88,11 +82,11 @@ func (a *app) breakGrant(ctx context.Context, st address.Store, name string, f b
 	if err != nil {
 		return err
 	}
-	if store.IsFinished(f.owner) { // the work has finished, so Break has deleted the row
+	if store.IsFinished(claim.Owner) { // the work has finished, so Break has deleted the row
 		jobs.NewOperator(st, askLimit).RecordEnd(ctx, l)
-		return a.printf("%s is free now\n", display.Quote(name))
+		return a.printf("%s is free now\n", display.Quote(claim.Name))
 	}
-	return a.printf("%s is taken from %[2]s; it is free when %[2]s has stopped, at the latest in %[3]s\n", display.Quote(name), display.Instance(f.owner), display.Span(l.Left))
+	return a.printf("%s is taken from %[2]s; it is free when %[2]s has stopped, at the latest in %[3]s\n", display.Quote(claim.Name), display.Instance(claim.Owner), display.Span(l.Left))
 }
 
 // withoutEscapes returns the grant that is meant, if name or owner were copied from the tool's output with escapes.
@@ -158,7 +152,7 @@ func (a *app) free(ctx context.Context, st address.Store, claim store.Claim) err
 }
 
 // noMatch reports what the store has instead of the grant.
-func (a *app) noMatch(ctx context.Context, st store.Inspector, claim store.Claim) error {
+func (a *app) noMatch(ctx context.Context, st address.Store, claim store.Claim) error {
 	l, err := st.Get(ctx, claim.Name)
 	switch {
 	case err != nil && !errors.Is(err, store.ErrNotFound):
@@ -166,17 +160,14 @@ func (a *app) noMatch(ctx context.Context, st store.Inspector, claim store.Claim
 	case err != nil || l.Left <= 0:
 		return nothingToBreak(ctx, st, claim.Name)
 	case l.Owner == store.BrokenOwner(claim.Owner):
-		return &exitError{codeNoMatch, fmt.Errorf("%s\nto free it at once: %s", display.HeldBy(l), a.breakCommand(l, "--now"))}
+		return failf(codeNoMatch, "%s\nto free it at once: %s", display.HeldBy(l), a.breakCommand(l, "--now"))
 	case claim.Owner == display.Instance(l.Owner) && breakable(l): // as list prints it
-		return &exitError{codeNoMatch, fmt.Errorf("--owner needs the whole owner, with the part after the slash: %s", a.breakCommand(l))}
+		return failf(codeNoMatch, "--owner needs the whole owner, with the part after the slash: %s", a.breakCommand(l))
 	}
-	return &exitError{codeNoMatch, fmt.Errorf("nothing to break: %s is held by %s since %s", display.Quote(l.Name), display.Plain(l.Owner), display.Stamp(l.Acquired))}
+	return failf(codeNoMatch, "nothing to break: %s is held by %s since %s", display.Quote(l.Name), display.Plain(l.Owner), display.Stamp(l.Acquired))
 }
 
 // nothingToBreak returns the error for a name without a live lease.
-func nothingToBreak(ctx context.Context, st store.Inspector, name string) error {
-	if err := blocked(ctx, st, name); err != nil {
-		return err
-	}
-	return &exitError{codeNoMatch, fmt.Errorf("nothing to break: %s is free", display.Quote(name))}
+func nothingToBreak(ctx context.Context, st store.Store, name string) error {
+	return cmp.Or(blocked(ctx, st, name), failf(codeNoMatch, "nothing to break: %s is free", display.Quote(name)))
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,11 +13,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
+	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/store"
 )
-
-// Completions never write to standard error, because the user is typing.
 
 const noFiles = cobra.ShellCompDirectiveNoFileComp
 
@@ -50,23 +51,53 @@ func dropBackticks(cmd *cobra.Command) {
 
 // completeName completes NAME with the names in the store.
 func (a *app) completeName(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
-	if len(args) > 0 {
-		return nil, noFiles
-	}
-	var names []string
-	a.lookUp(cmd.Context(), prefix, func(l store.Lease) { names = append(names, l.Name+"\t"+display.Holder(l)) })
-	return names, noFiles
+	return a.suggest(cmd, args, func(ctx context.Context, st store.Inspector, offer func(word, about string)) {
+		for l, err := range st.List(ctx, prefix) {
+			if err == nil {
+				offer(l.Name, display.Jobs{}.Holder(l))
+			}
+		}
+	})
+}
+
+// completeJob completes NAME with the names of jobs.
+func (a *app) completeJob(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+	return a.suggest(cmd, args, func(ctx context.Context, st store.Inspector, offer func(word, about string)) {
+		all, _, _ := jobs.ReadAll(ctx, st, prefix, math.MaxInt)
+		for _, history := range all {
+			offer(history[0].Name, history.Current().Word())
+		}
+	})
 }
 
 // completeOwner completes --owner: with the owner of NAME if NAME is given, otherwise with all owners.
 func (a *app) completeOwner(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
-	var owners []string
-	a.lookUp(cmd.Context(), strings.Join(args, ""), func(l store.Lease) {
-		if strings.HasPrefix(l.Owner, prefix) && (len(args) == 0 || l.Name == args[0]) && l.Left > 0 {
-			owners = append(owners, l.Owner+"\t"+l.Name)
+	return a.suggest(cmd, nil, func(ctx context.Context, st store.Inspector, offer func(word, about string)) {
+		for l := range st.List(ctx, strings.Join(args, "")) {
+			if strings.HasPrefix(l.Owner, prefix) && (len(args) == 0 || l.Name == args[0]) && l.Left > 0 {
+				offer(l.Owner, l.Name)
+			}
 		}
 	})
-	return owners, noFiles
+}
+
+// suggest returns the words that find offers within a second, unless NAME is given already.
+func (a *app) suggest(cmd *cobra.Command, args []string, find func(context.Context, store.Inspector, func(word, about string))) (words []string, _ cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, noFiles
+	}
+	a.notices.Level = display.Silent // the user is typing
+	ctx, cancel := context.WithTimeout(cmd.Context(), time.Second)
+	defer cancel()
+	if st, err := a.open(ctx, address.Existing); err == nil {
+		defer st.Close()
+		find(ctx, st, func(word, about string) {
+			if display.Plain(word+about) == word+about { // skip text that could control the terminal
+				words = append(words, word+"\t"+about)
+			}
+		})
+	}
+	return words, noFiles
 }
 
 // completeRun completes NAME, then the "--", then the command and its arguments.
@@ -98,31 +129,4 @@ func executables(path, prefix string) (names []string) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
-}
-
-// lookUp calls found for each lease whose name begins with prefix, for a limited time.
-func (a *app) lookUp(ctx context.Context, prefix string, found func(store.Lease)) {
-	a.briefly(ctx, func(ctx context.Context, st store.Inspector) {
-		for l, err := range st.List(ctx, prefix) {
-			if err != nil {
-				return
-			}
-			if display.Plain(l.Name) == l.Name && display.Plain(l.Owner) == l.Owner { // skip text that could control the terminal
-				found(l)
-			}
-		}
-	})
-}
-
-// briefly calls read with the store, silently and for a limited time.
-func (a *app) briefly(ctx context.Context, read func(context.Context, store.Inspector)) {
-	a.notices.Level = display.Silent
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	st, err := a.openExisting(ctx)
-	if err != nil {
-		return
-	}
-	defer st.Close()
-	read(ctx, st)
 }

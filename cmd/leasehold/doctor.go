@@ -3,11 +3,13 @@ package main
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -40,21 +42,19 @@ func (a *app) doctor(ctx context.Context, asJSON bool) error {
 		return err
 	}
 	if asJSON {
-		err = a.printFindings(findings)
+		err = printJSON(a, findings, display.NewFindingRow)
 	} else {
 		err = a.printf("%s", a.terminal().Findings(findings))
 	}
-	for _, f := range findings {
-		if err == nil && f.Problem {
-			err = exitWith(codeMisconfigured)
-		}
+	if err == nil && slices.ContainsFunc(findings, func(f store.Finding) bool { return f.Problem }) {
+		return exitWith(codeMisconfigured)
 	}
 	return err
 }
 
 // examine checks the store. That it cannot be opened is a finding too; wrong settings of this tool are an error.
 func (a *app) examine(ctx context.Context) ([]store.Finding, error) {
-	st, err := a.address.OpenExisting(ctx) // its warnings are among the findings
+	st, err := a.address.Open(ctx, address.Existing) // its warnings are among the findings
 	if errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrMisconfigured) {
 		return []store.Finding{store.FailedCheck("store", err)}, nil
 	}
@@ -71,18 +71,4 @@ func (a *app) examine(ctx context.Context) ([]store.Finding, error) {
 		}
 	}
 	return findings, nil
-}
-
-func (a *app) printFindings(findings []store.Finding) error {
-	for _, f := range findings {
-		if err := a.printJSON(struct {
-			Check  string `json:"check"`
-			State  string `json:"state"`
-			Found  string `json:"found"`
-			Remedy string `json:"remedy"`
-		}{f.Check, display.State(f), f.Found, f.Remedy}); err != nil {
-			return err
-		}
-	}
-	return nil
 }

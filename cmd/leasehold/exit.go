@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"syscall"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/internal/servererr"
@@ -23,7 +22,7 @@ const (
 	codeMisconfigured = 78 // EX_CONFIG
 	codeLost          = 79 // sysexits.h ends at 78
 	codeMaxHold       = 80
-	codeSignal        = 128
+	codeInterrupted   = 130 // as shells report SIGINT
 )
 
 // exitError is an error with an exit code. If err is nil, no message is printed.
@@ -49,12 +48,11 @@ func exitWith(code int) error {
 	return &exitError{code: code}
 }
 
-func usagef(format string, args ...any) error {
-	return &exitError{codeUsage, fmt.Errorf(format, args...)}
+func failf(code int, format string, args ...any) error {
+	return &exitError{code, fmt.Errorf(format, args...)}
 }
 
-// interrupted returns the exit code that shells use for a command killed by a signal.
-func interrupted(sig syscall.Signal) int { return codeSignal + int(sig) }
+func usagef(format string, args ...any) error { return failf(codeUsage, format, args...) }
 
 // codeOf returns the exit code for an error.
 func codeOf(err error) int {
@@ -64,22 +62,20 @@ func codeOf(err error) int {
 	if e, ok := errors.AsType[*exitError](err); ok {
 		return e.code
 	}
-	if e, ok := errors.AsType[*address.Error](err); ok && !e.Usage {
+	if _, ok := errors.AsType[*address.Error](err); ok {
 		return codeMisconfigured
 	}
-	for _, c := range []struct {
-		class error
-		code  int
-	}{
-		{store.ErrNotFound, codeNoMatch},
-		{store.ErrHeld, codeHeld},
-		{store.ErrLost, codeLost},
-		{store.ErrUnavailable, codeUnavailable},
-		{store.ErrMisconfigured, codeMisconfigured},
-	} {
-		if errors.Is(err, c.class) {
-			return c.code
-		}
+	switch {
+	case errors.Is(err, store.ErrNotFound):
+		return codeNoMatch
+	case errors.Is(err, store.ErrHeld):
+		return codeHeld
+	case errors.Is(err, store.ErrLost):
+		return codeLost
+	case errors.Is(err, store.ErrUnavailable):
+		return codeUnavailable
+	case errors.Is(err, store.ErrMisconfigured):
+		return codeMisconfigured
 	}
 	return codeUsage // bad input, and errors from parsing the command line
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/internal/humanize"
 	"github.com/aaravsoft/leasehold/internal/jobs"
@@ -47,17 +48,12 @@ The exit code is 1 if no run of NAME is known.`,
 			return nameArg(cmd, args)
 		},
 		ValidArgsFunction: a.completeJob,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			st, err := a.openToRead(cmd.Context())
-			if err != nil {
-				return err
-			}
-			defer st.Close()
+		RunE: a.withStore(address.ReadOnly, func(ctx context.Context, st address.Store, args []string) error {
 			if len(args) == 0 {
-				return a.printLastRuns(cmd.Context(), st, asJSON)
+				return a.printLastRuns(ctx, st, asJSON)
 			}
-			return a.printHistory(cmd.Context(), st, args[0], asJSON)
-		},
+			return a.printHistory(ctx, st, args[0], asJSON)
+		}),
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per run")
 	return cmd
@@ -72,36 +68,23 @@ func (a *app) printHistory(ctx context.Context, st jobs.Store, name string, asJS
 		a.notices.Tell("no run of %s is known in %s", display.Quote(name), a.address.Label())
 		return exitWith(codeNoMatch)
 	case asJSON:
-		return a.printRunsAsJSON(history)
+		return printJSON(a, history, display.NewRunRow)
 	}
 	return a.printf("%s", display.Runs(history, a.terminal().Width()))
 }
 
 func (a *app) printLastRuns(ctx context.Context, st store.Inspector, asJSON bool) error {
-	all, err := readHistories(ctx, st, "")
+	all, _, err := jobs.ReadAll(ctx, limited{st}, "", math.MaxInt)
 	switch {
 	case err != nil:
 		return err
 	case asJSON:
-		var last []jobs.Run
-		for _, history := range all {
-			last = append(last, history.Current())
-		}
-		return a.printRunsAsJSON(last)
+		return printJSON(a, all, func(h jobs.History) display.RunRow { return display.NewRunRow(h.Current()) })
 	case len(all) == 0:
 		a.notices.Tell("no job has run in %s", a.address.Label())
 		return nil
 	}
 	return a.printf("%s", display.LastRuns(all, a.terminal().Width()))
-}
-
-func (a *app) printRunsAsJSON(runs []jobs.Run) error {
-	for _, r := range runs {
-		if err := a.printJSON(display.NewRunRow(r)); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // readHistory returns the history of one name.
@@ -120,35 +103,6 @@ func readAsPrinted(ctx context.Context, name string, read func(context.Context, 
 	return history, err
 }
 
-// readHistories returns those of all jobs whose names start with prefix.
-func readHistories(ctx context.Context, st store.Inspector, prefix string) ([]jobs.History, error) {
-	all, _, err := jobs.ReadAll(ctx, limited{st}, prefix, math.MaxInt)
-	return all, err
-}
-
-// readJobs is readHistories for a list.
-func readJobs(ctx context.Context, st store.Inspector, prefix string) (display.Jobs, error) {
-	all, err := readHistories(ctx, st, prefix)
-	byName := display.Jobs{}
-	for _, history := range all {
-		byName[history[0].Name] = history
-	}
-	return byName, err
-}
-
-// limited is a store of which each answer is awaited for askLimit.
-type limited struct{ store.Inspector }
-
-func (l limited) List(ctx context.Context, prefix string) leases {
-	return readList(ctx, l.Inspector, prefix)
-}
-
-func (l limited) Get(ctx context.Context, name string) (store.Lease, error) {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
-	defer cancel()
-	return l.Inspector.Get(ctx, name)
-}
-
 func (a *app) newCheck() *cobra.Command {
 	within := duration(-1)
 	cmd := &cobra.Command{
@@ -165,23 +119,21 @@ decides. If the store cannot be read, the exit code is 69 or 78.`,
 		Example:           `  leasehold check nightly --within 26h`,
 		Args:              nameArg,
 		ValidArgsFunction: a.completeJob,
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(_ *cobra.Command, args []string) error {
 			if within <= 0 {
 				return usagef("--within TIME is missing or zero: leasehold check %s --within 26h", display.ShellQuote(args[0]))
 			}
-			return a.check(cmd.Context(), args[0], time.Duration(within))
+			return nil
 		},
+		RunE: a.withStore(address.ReadOnly, func(ctx context.Context, st address.Store, args []string) error {
+			return a.check(ctx, st, args[0], time.Duration(within))
+		}),
 	}
 	cmd.Flags().Var(&within, "within", "the last success may be `TIME` ago (required)")
 	return cmd
 }
 
-func (a *app) check(ctx context.Context, name string, within time.Duration) error {
-	st, err := a.openToRead(ctx)
-	if err != nil {
-		return err
-	}
-	defer st.Close()
+func (a *app) check(ctx context.Context, st jobs.Store, name string, within time.Duration) error {
 	history, err := readAsPrinted(ctx, name, jobs.NewOperator(st, askLimit).ReadSlots)
 	if err != nil {
 		return err
@@ -220,20 +172,4 @@ func (a *app) check(ctx context.Context, name string, within time.Duration) erro
 		text += "; slot " + display.PausedBy(paused[0]) + ", but " + display.Quote(name) + " is not"
 	}
 	return errors.Join(a.printf("%s\n", text), verdict)
-}
-
-// completeJob completes NAME with the names of jobs.
-func (a *app) completeJob(cmd *cobra.Command, args []string, prefix string) (names []string, _ cobra.ShellCompDirective) {
-	if len(args) > 0 {
-		return nil, noFiles
-	}
-	a.briefly(cmd.Context(), func(ctx context.Context, st store.Inspector) {
-		all, _ := readHistories(ctx, st, prefix)
-		for _, history := range all {
-			if name := history[0].Name; display.Plain(name) == name { // skip text that could control the terminal
-				names = append(names, name+"\t"+history.Current().Word())
-			}
-		}
-	})
-	return names, noFiles
 }

@@ -3,35 +3,17 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"iter"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/store"
 )
 
-type listFlags struct {
-	json, watch, wide bool
-}
-
-func (f listFlags) format() display.Format {
-	switch {
-	case f.json:
-		return display.JSONLines
-	case f.wide:
-		return display.Wide
-	}
-	return display.Short
-}
-
-// leases is a list that is read from the store each time a loop ranges over it.
-type leases = iter.Seq2[store.Lease, error]
-
 func (a *app) newList() *cobra.Command {
-	var f listFlags
+	var asJSON, watch, wide bool
 	cmd := &cobra.Command{
 		Use:   "list [PREFIX]",
 		Short: "List the locks whose names start with PREFIX",
@@ -54,73 +36,43 @@ every second.`,
 			return nil
 		},
 		ValidArgsFunction: a.completeName,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.list(cmd.Context(), append(args, "")[0], f)
-		},
+		RunE: a.withStore(address.ReadOnly, func(ctx context.Context, st address.Store, args []string) error {
+			prefix, format := append(args, "")[0], display.Short
+			if asJSON {
+				format = display.JSONLines
+			} else if wide {
+				format = display.Wide
+			}
+			if watch {
+				return a.watch(ctx, st, prefix, format)
+			}
+			return a.printList(ctx, st, prefix, format, func(store.Lease) {})
+		}),
 	}
-	cmd.Flags().BoolVar(&f.wide, "wide", false, "do not shorten texts, and show full owners and times")
-	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object per line")
-	cmd.Flags().BoolVar(&f.watch, "watch", false, "look again every second and show changes, until interrupted")
+	cmd.Flags().BoolVar(&wide, "wide", false, "do not shorten texts, and show full owners and times")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per line")
+	cmd.Flags().BoolVar(&watch, "watch", false, "look again every second and show changes, until interrupted")
 	return cmd
 }
 
-func (a *app) list(ctx context.Context, prefix string, f listFlags) error {
-	st, err := a.openToRead(ctx)
-	if err != nil {
-		return err
+func (a *app) watch(ctx context.Context, st store.Inspector, prefix string, format display.Format) error {
+	if format != display.Short || !a.terminal().IsScreen() {
+		return a.watchLines(ctx, st, prefix, format)
 	}
-	defer st.Close()
-	switch {
-	case !f.watch:
-		return a.printList(ctx, st, prefix, f.format(), func(store.Lease) {})
-	case f.format() != display.Short || !a.terminal().IsScreen():
-		return a.watchLines(ctx, st, prefix, f.format())
-	}
-	read := func(ctx context.Context) leases { return readList(ctx, st, prefix) }
-	histories := func(ctx context.Context) (display.Jobs, error) { return readJobs(ctx, st, prefix) }
-	err = a.terminal().Watch(ctx, a.address.Name(), read, histories, a.brief)
+	err := a.terminal().Watch(ctx, a.address.Name(), limited{st}, prefix, a.brief)
 	if errors.Is(err, store.ErrMisconfigured) || errors.Is(err, store.ErrInvalid) {
 		return err
 	}
 	return output(err)
 }
 
-// readList limits each wait for the store to askLimit. A long list, or a slow reader of the output, may take any time.
-func readList(ctx context.Context, st store.Inspector, prefix string) leases {
-	return func(yield func(store.Lease, error) bool) {
-		ctx, cancel := context.WithCancelCause(ctx)
-		defer cancel(nil)
-		limit := time.AfterFunc(askLimit, func() { cancel(store.ErrLimit) })
-		defer limit.Stop()
-		for l, err := range st.List(ctx, prefix) {
-			if late := !limit.Stop(); late && errors.Is(err, context.Canceled) {
-				err = &store.UnavailableError{Op: "list", Err: fmt.Errorf("no answer for %v", askLimit)}
-			}
-			if !yield(l, err) {
-				return
-			}
-			limit.Reset(askLimit)
-		}
-	}
-}
-
 // printList prints the list once, and passes each lease to printed.
 func (a *app) printList(ctx context.Context, st store.Inspector, prefix string, format display.Format, printed func(store.Lease)) error {
 	list, empty := display.NewList(a.stdout, format, a.terminal().Width()), true
-	if line, ok := st.(store.LineInspector); ok {
-		list.Next = func(names []string) map[string]store.Lease {
-			ctx, cancel := context.WithTimeout(ctx, askLimit)
-			defer cancel()
-			places, err := line.NextInLine(ctx, names)
-			if err != nil {
-				a.notices.Tell("cannot tell who is next: %s", a.brief(err))
-			}
-			return places
-		}
-	}
-	for l, err := range readList(ctx, st, prefix) {
+	list.Next = func(held []store.Lease) map[string]store.Lease { return a.nextInLine(ctx, st, a.notices.Tell, held...) }
+	for l, err := range (limited{st}).List(ctx, prefix) {
 		if empty && err == nil { // after the first locks, so that the history is not behind them
-			list.Jobs, err = readJobs(ctx, st, prefix)
+			list.Jobs, err = display.ReadJobs(ctx, limited{st}, prefix)
 		}
 		if err != nil {
 			if !empty {
@@ -154,7 +106,7 @@ func (a *app) watchLines(ctx context.Context, st store.Inspector, prefix string,
 		case format == display.JSONLines:
 			err = a.printList(ctx, st, prefix, format, func(store.Lease) {})
 		case listed:
-			err = a.printChanges(readList(ctx, st, prefix), &tracker)
+			err = a.printChanges(limited{st}.List(ctx, prefix), &tracker)
 		default:
 			tracker.Begin()
 			err = a.printList(ctx, st, prefix, format, func(l store.Lease) { tracker.See(l, time.Now()) })

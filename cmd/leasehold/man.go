@@ -8,7 +8,7 @@ import (
 )
 
 // newMan returns the verb that writes manual pages from the help texts.
-func (a *app) newMan() *cobra.Command {
+func newMan() *cobra.Command {
 	return &cobra.Command{
 		Use:   "man FOLDER",
 		Short: "Write manual pages into a folder",
@@ -26,7 +26,7 @@ is today's, or that of $SOURCE_DATE_EPOCH.`,
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return output(err)
 			}
-			a.root.DisableAutoGenTag = true
+			cmd.Root().DisableAutoGenTag = true
 			return output(doc.GenManTree(cmd.Root(), &doc.GenManHeader{Section: "1", Source: "leasehold", Manual: "leasehold"}, args[0]))
 		},
 	}

@@ -7,10 +7,10 @@ import (
 	"os"
 	"os/user"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/job"
 	"github.com/aaravsoft/leasehold/internal/humanize"
@@ -19,9 +19,8 @@ import (
 )
 
 func (a *app) newPause() *cobra.Command {
-	var p jobs.Pause
+	p := jobs.Pause{For: -1}
 	var slots int
-	length := duration(-1)
 	cmd := &cobra.Command{
 		Use:        "pause NAME --for TIME",
 		Short:      "Keep a job from running for a while",
@@ -37,16 +36,16 @@ with --slots, give the same --slots here: they are paused one after the other.`,
 		Args:              nameArg,
 		ValidArgsFunction: a.completeJob,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if length < 0 {
+			if p.For < 0 {
 				return usagef("--for TIME is missing: leasehold pause %s --for 3d", display.ShellQuote(args[0]))
 			}
-			if p.Name, p.For = args[0], time.Duration(length); p.Instance == "" {
+			if p.Name = args[0]; p.Instance == "" {
 				p.Instance = person()
 			}
 			return a.pause(cmd.Context(), p, slots)
 		},
 	}
-	cmd.Flags().Var(&length, "for", "the pause ends after `TIME`, at most 35d (required)")
+	cmd.Flags().Var((*duration)(&p.For), "for", "the pause ends after `TIME`, at most 35d (required)")
 	cmd.Flags().IntVar(&slots, "slots", 1, "pause all `N` slots of the job")
 	cmd.Flags().StringVar(&p.Note, "note", "", "a `NOTE` that says why")
 	cmd.Flags().StringVar(&p.Instance, "instance", "", "the `NAME` of who pauses (default USER@HOST)")
@@ -108,7 +107,7 @@ func (a *app) pause(ctx context.Context, p jobs.Pause, slots int) error {
 }
 
 // unfinished explains the error of a pause or a resume.
-func (a *app) unfinished(ctx context.Context, st store.Inspector, name string, err error) error {
+func (a *app) unfinished(ctx context.Context, st store.Store, name string, err error) error {
 	if errors.Is(err, store.ErrUnclear) {
 		a.notices.Fault("%s may or may not be paused now; repeat this command", display.Quote(name))
 	}
@@ -120,7 +119,7 @@ func (a *app) waitToPause() func(*store.HeldError) error {
 	var holder string
 	return func(held *store.HeldError) error {
 		if slices.Contains(job.EnclosingOwners(a.address.Environ()), held.Lease.Owner) {
-			return &exitError{codeUsage, fmt.Errorf("this command runs under %s, so it would wait for itself; pause the job after its run", display.Quote(held.Lease.Name))}
+			return usagef("this command runs under %s, so it would wait for itself; pause the job after its run", display.Quote(held.Lease.Name))
 		}
 		if held.Lease.Owner != holder {
 			holder = held.Lease.Owner
@@ -143,23 +142,18 @@ The exit code is 1 if the name is not paused.`,
 		Example:           `  leasehold resume nightly`,
 		Args:              nameArg,
 		ValidArgsFunction: a.completeName,
-		RunE:              func(cmd *cobra.Command, args []string) error { return a.resume(cmd.Context(), args[0], slots) },
+		PreRunE:           func(*cobra.Command, []string) error { return checkSlots(slots) },
+		RunE: a.withStore(address.Existing, func(ctx context.Context, st address.Store, args []string) error {
+			return a.resume(ctx, st, args[0], slots)
+		}),
 	}
 	cmd.Flags().IntVar(&slots, "slots", 1, "resume all `N` slots of the job")
 	return cmd
 }
 
-func (a *app) resume(ctx context.Context, name string, slots int) error {
-	if err := checkSlots(slots); err != nil {
-		return err
-	}
-	st, err := a.openExisting(ctx)
-	if err != nil {
-		return err
-	}
-	defer st.Close()
+func (a *app) resume(ctx context.Context, st jobs.Store, name string, slots int) error {
 	operator := jobs.NewOperator(st, askLimit)
-	var verdict error = &exitError{codeNoMatch, fmt.Errorf("nothing to resume: %s is not paused in %s", display.Quote(name), a.address.Label())}
+	verdict := failf(codeNoMatch, "nothing to resume: %s is not paused in %s", display.Quote(name), a.address.Label())
 	for n := 1; n <= slots; n++ {
 		slot := humanize.SlotName(name, n)
 		switch rest, err := operator.Resume(ctx, slot); {

@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -19,7 +18,6 @@ import (
 
 // app is one execution of the tool.
 type app struct {
-	root                  *cobra.Command
 	args                  []string
 	env                   environ.List
 	stdin, stdout, stderr *os.File
@@ -31,10 +29,14 @@ type app struct {
 func run(ctx context.Context, args, env []string, stdin, stdout, stderr *os.File) int {
 	a := &app{args: args, env: env, stdin: stdin, stdout: stdout, stderr: stderr, notices: display.NewNotices(stderr)}
 	defer a.notices.Flush()
-	a.hideAddresses()
-	a.root = a.newRoot()
-	a.root.SetArgs(args)
-	cmd, err := a.root.ExecuteContextC(ctx)
+	for _, arg := range args {
+		if isSecret(arg) {
+			a.notices.Hide(arg)
+		}
+	}
+	root := a.newRoot()
+	root.SetArgs(args)
+	cmd, err := root.ExecuteContextC(ctx)
 	code := codeOf(err)
 	if err != nil && err.Error() != "" {
 		a.notices.Fault("%s", a.brief(err))
@@ -110,7 +112,7 @@ func (a *app) newRoot() *cobra.Command {
 	root.Flags().Bool("version", false, "print the version") // without cobra's -v, which means --verbose
 	a.address = address.New(root.PersistentFlags(), a.env, a.notices.Fault)
 	root.AddCommand(a.newRun(), a.newList(), a.newShow(), a.newBreak(), a.newHistory(), a.newCheck(), a.newPause(), a.newResume(),
-		a.newServe(), a.newDoctor(), a.newBench(), a.newSchema(), a.newMan())
+		a.newServe(), a.newDoctor(), a.newBench(), a.newSchema(), newMan())
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()
 	for _, cmd := range root.Commands() { // cobra's own verbs print help and succeed, whatever their arguments are
@@ -164,15 +166,19 @@ func (a *app) explainFlag(cmd *cobra.Command, err error) error {
 	return err
 }
 
-// askLimit is the time limit for one request to the store.
-const askLimit = 10 * time.Second
-
 func (a *app) terminal() display.Terminal {
 	return display.Terminal{In: a.stdin, Out: a.stdout, LookupEnv: a.env.Lookup}
 }
 
-// printJSON writes a value to standard output, as one line.
-func (a *app) printJSON(value any) error { return output(display.JSON(a.stdout, value)) }
+// printJSON writes the row of each value to standard output, as one line.
+func printJSON[T, Row any](a *app, values []T, row func(T) Row) error {
+	for _, v := range values {
+		if err := display.JSON(a.stdout, row(v)); err != nil {
+			return output(err)
+		}
+	}
+	return nil
+}
 
 // printf writes to standard output.
 func (a *app) printf(format string, args ...any) error {
@@ -185,5 +191,5 @@ func output(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &exitError{codeSystem, fmt.Errorf("cannot write the output: %w", err)}
+	return failf(codeSystem, "cannot write the output: %w", err)
 }

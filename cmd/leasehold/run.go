@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,10 +27,8 @@ type runOptions struct {
 }
 
 func (a *app) newRun() *cobra.Command {
-	var o runOptions
+	o := runOptions{Job: job.Job{Wait: -1, MinHold: -1, MaxHold: -1, History: -1, TTL: 30 * time.Second, Grace: 10 * time.Second}}
 	var try, hushed, chatty bool
-	maxHold, history := duration(-1), duration(-1)
-	wait, minHold, ttl, grace := duration(-1), duration(-1), duration(30*time.Second), duration(10*time.Second)
 	cmd := &cobra.Command{
 		Use:        "run [flags] NAME -- COMMAND [ARG…]",
 		Short:      "Run a command while holding a lock",
@@ -46,7 +45,7 @@ func (a *app) newRun() *cobra.Command {
 			switch {
 			case hushed && chatty:
 				return usagef("--quiet and --verbose cannot be combined")
-			case try && wait >= 0:
+			case try && o.Wait >= 0:
 				return usagef("--try and --wait cannot be combined")
 			case cmd.Flags().Changed("slots") && checkSlots(o.Slots) != nil:
 				return checkSlots(o.Slots)
@@ -55,13 +54,8 @@ func (a *app) newRun() *cobra.Command {
 			case chatty:
 				a.notices.Level = display.Verbose
 			}
-			o.Wait, o.TTL, o.Grace = time.Duration(wait), time.Duration(ttl), time.Duration(grace)
-			o.MinHold, o.MaxHold = time.Duration(minHold), time.Duration(maxHold)
 			if o.Scheduled = !try && o.MinHold >= 0 && o.Wait < 0; try || o.Scheduled {
 				o.Wait = 0
-			}
-			if history >= 0 {
-				o.History = new(time.Duration(history))
 			}
 			if err := o.check(); err != nil {
 				return err
@@ -72,15 +66,15 @@ func (a *app) newRun() *cobra.Command {
 	f := cmd.Flags()
 	f.SetNormalizeFunc(likeFlock)
 	f.BoolVarP(&try, "try", "n", false, "do not wait for the lock")
-	f.VarP(&wait, "wait", "w", "wait for the lock for at most `TIME` (default: no limit)")
+	f.VarP((*duration)(&o.Wait), "wait", "w", "wait for the lock for at most `TIME` (default: no limit)")
 	f.IntVarP(&o.heldCode, "held-code", "E", codeHeld, "exit with `CODE` if the lock is held; with 0, an ordinary skip prints nothing")
 	f.IntVar(&o.Slots, "slots", 0, "let up to `N` commands run at once")
-	f.Var(&minHold, "min-hold", "keep the name closed for `TIME`: a scheduled job runs once, and waits for no holder")
-	f.Var(&maxHold, "max-hold", "stop the command after `TIME`, and exit with 80")
-	f.Var(&history, "history", "remember the last runs for `TIME`, up to 400d; 0: not at all (default: 35d with --min-hold)")
+	f.Var((*duration)(&o.MinHold), "min-hold", "keep the name closed for `TIME`: a scheduled job runs once, and waits for no holder")
+	f.Var((*duration)(&o.MaxHold), "max-hold", "stop the command after `TIME`, and exit with 80")
+	f.Var((*duration)(&o.History), "history", "remember the last runs for `TIME`, up to 400d; 0: not at all (default: 35d with --min-hold)")
 	f.BoolVar(&o.Reopen, "reopen-on-failure", false, "end --min-hold if the command fails, so that it can be tried again")
-	f.Var(&ttl, "ttl", "after a crash the lock is free within `TIME`, 200ms to 24h")
-	f.Var(&grace, "grace", "SIGKILL comes `TIME` after a forwarded signal")
+	f.Var((*duration)(&o.TTL), "ttl", "after a crash the lock is free within `TIME`, 200ms to 24h")
+	f.Var((*duration)(&o.Grace), "grace", "SIGKILL comes `TIME` after a forwarded signal")
 	f.StringVar(&o.Metadata, "metadata", "", "a `NOTE` that list, show and waiting runs print")
 	f.StringVar(&o.Instance, "instance", "", "the `NAME` of this holder (default HOST:PID)")
 	f.BoolVarP(&hushed, "quiet", "q", false, "print only errors and serious warnings")
@@ -111,10 +105,7 @@ func (a *app) runJob(ctx context.Context, o runOptions) error {
 		Streams: [3]*os.File{a.stdin, a.stdout, a.stderr},
 		Notices: a.notices,
 		Explain: a.brief,
-		Blocker: func(ctx context.Context, st store.Store, name string, err error) error {
-			inspector, _ := store.As[store.Inspector](st)
-			return explainWait(ctx, inspector, name, err)
-		},
+		Blocker: explainWait,
 	})
 	var gaveUp string
 	if o.Wait > 0 {
@@ -161,27 +152,18 @@ func (a *app) tellSkipped(o runOptions, gaveUp string, held *store.HeldError, er
 
 // openForJob opens the store, and warns if no other machine can share it.
 func (a *app) openForJob(ctx context.Context, warn func(format string, args ...any)) (address.Store, error) {
-	st, err := a.open(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if a.address.IsDefault() {
+	st, err := a.open(ctx, address.Create)
+	if err == nil && a.address.IsDefault() {
 		warn("no store is configured, so this lock works only for this user on this machine (%s); set $%s to share it, or to this file if that is enough", a.address.Name(), address.StoreVar)
 	}
-	return st, nil
+	return st, err
 }
 
-// likeFlock accepts the long flags of flock(1). The short ones are the same here.
+// flockFlags are the long flags of flock(1). The short ones are the same here.
+var flockFlags = map[string]string{"nonblock": "try", "nb": "try", "timeout": "wait", "conflict-exit-code": "held-code"}
+
 func likeFlock(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-	switch name {
-	case "nonblock", "nb":
-		name = "try"
-	case "timeout":
-		name = "wait"
-	case "conflict-exit-code":
-		name = "held-code"
-	}
-	return pflag.NormalizedName(name)
+	return pflag.NormalizedName(cmp.Or(flockFlags[name], name))
 }
 
 // splitArgs splits NAME -- COMMAND ARG…. dash is the number of arguments before the first "--", or -1.
@@ -221,26 +203,18 @@ func (o *runOptions) check() error {
 	if o.MaxHold == 0 {
 		bad("--max-hold is 0; leave it out for no limit")
 	}
-	if o.History != nil && !jobs.CanKeep(*o.History) {
-		bad("--history is %v; it must be at most 400d", humanize.Exact(*o.History))
+	if o.History >= 0 && !jobs.CanKeep(o.History) {
+		bad("--history is %v; it must be at most 400d", humanize.Exact(o.History))
 	}
 	if o.Reopen && o.MinHold < 0 {
 		bad("--reopen-on-failure needs --min-hold; without it the name is always free after the command")
 	}
-	owner := "host"
-	if o.Instance != "" {
-		if err := store.ValidateInstance(o.Instance); err != nil {
-			bad("--instance: %w", err)
-		} else {
-			owner = o.Instance
-		}
+	if err := store.ValidateInstance(o.Instance); err != nil && o.Instance != "" {
+		bad("--instance: %w", err)
 	}
-	claim := store.Claim{Name: o.Name, Owner: store.NewOwner(owner), TTL: time.Second, Metadata: o.Metadata}
-	if err := claim.Validate(); err != nil {
-		errs = append(errs, err)
-	}
-	if len(errs) > 0 {
-		return &exitError{codeUsage, errors.Join(errs...)}
+	claim := store.Claim{Name: o.Name, Owner: "checked above", TTL: time.Second, Metadata: o.Metadata}
+	if err := errors.Join(append(errs, claim.Validate())...); err != nil {
+		return &exitError{codeUsage, err}
 	}
 	return nil
 }

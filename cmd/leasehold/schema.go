@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -32,14 +31,20 @@ If the table exists, it is checked.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			granting := cmd.Flags().Changed("grant")
-			script, err := a.script(principal, granting)
-			if err != nil {
+			kind, config := a.address.Server(), a.address.Config()
+			script, err := kind.Schema(config)
+			if err == nil && granting {
+				var grants string
+				grants, err = kind.Grants(config, principal)
+				script += "\n" + grants
+			}
+			switch {
+			case err != nil:
 				return err
+			case apply:
+				return a.applySchema(cmd.Context(), principal, granting)
 			}
-			if !apply {
-				return a.printf("%s", strings.Join(script, "\n"))
-			}
-			return a.applySchema(cmd.Context(), principal, len(script) > 1)
+			return a.printf("%s", script)
 		},
 	}
 	cmd.Flags().StringVar(&principal, "grant", "", "also grant `PRINCIPAL`, a user or role of the database, the permissions")
@@ -47,22 +52,12 @@ If the table exists, it is checked.`,
 	return cmd
 }
 
-// script returns the script that creates the table and, if wanted, a second one that grants permissions.
-func (a *app) script(principal string, granting bool) ([]string, error) {
-	create, err := a.address.SchemaScript()
-	if err != nil || !granting {
-		return []string{create}, err
-	}
-	grant, err := a.address.GrantScript(principal)
-	return []string{create, grant}, err
-}
-
 func (a *app) applySchema(ctx context.Context, principal string, granting bool) error {
 	// Check this before opening the store, because that would create an SQLite file.
 	if a.address.IsFile() {
 		return usagef("schema --apply needs a server in --store or $%s; an SQLite file needs no schema", address.StoreVar)
 	}
-	st, err := a.open(ctx)
+	st, err := a.open(ctx, address.Create)
 	if err != nil {
 		return err
 	}
@@ -73,12 +68,11 @@ func (a *app) applySchema(ctx context.Context, principal string, granting bool) 
 	if err := server.EnsureSchema(ctx); err != nil {
 		return err
 	}
-	done := []string{"the table is ready"}
-	if granting {
-		if err := server.Grant(ctx, principal); err != nil {
-			return err
-		}
-		done = append(done, display.Plain(principal)+" has the permissions")
+	if !granting {
+		return a.printf("the table is ready\n")
 	}
-	return a.printf("%s\n", strings.Join(done, "; "))
+	if err := server.Grant(ctx, principal); err != nil {
+		return err
+	}
+	return a.printf("the table is ready; %s has the permissions\n", display.Plain(principal))
 }

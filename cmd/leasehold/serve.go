@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"net/url"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/dashboard"
 )
@@ -46,14 +46,14 @@ func (a *app) serve(ctx context.Context, listen string) error {
 	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
 		return usagef("--listen is %s; it must be HOST:PORT, such as 127.0.0.1:7420", display.Quote(listen))
 	}
-	st, err := a.openToRead(ctx)
+	st, err := a.open(ctx, address.ReadOnly)
 	if err != nil {
 		return err
 	}
 	defer st.Close()
 	listener, err := net.Listen("tcp", listen)
 	if err != nil {
-		return &exitError{codeSystem, fmt.Errorf("%w; choose another address with --listen", err)}
+		return failf(codeSystem, "%w; choose another address with --listen", err)
 	}
 	defer listener.Close()
 

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/internal/humanize"
 	"github.com/aaravsoft/leasehold/internal/jobs"
@@ -27,38 +29,24 @@ open transaction blocks the name; the message then names its session.`,
   leasehold show nightly --json | jq -r .owner`,
 		Args:              nameArg,
 		ValidArgsFunction: a.completeName,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.show(cmd.Context(), args[0], asJSON)
-		},
+		RunE: a.withStore(address.ReadOnly, func(ctx context.Context, st address.Store, args []string) error {
+			return a.show(ctx, st, args[0], asJSON)
+		}),
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object, or nothing if the lock does not exist")
 	return cmd
 }
 
-func (a *app) show(ctx context.Context, name string, asJSON bool) error {
-	st, err := a.openToRead(ctx)
-	if err != nil {
-		return err
-	}
-	defer st.Close()
+func (a *app) show(ctx context.Context, st address.Store, name string, asJSON bool) error {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	l, err := getAsPrinted(ctx, st, name)
+	missing := errors.Is(err, store.ErrNotFound)
 	switch {
-	case errors.Is(err, store.ErrNotFound):
-		if asJSON {
-			return exitWith(codeNoMatch)
-		}
+	case missing && asJSON:
+		return exitWith(codeNoMatch)
+	case missing:
 		a.notices.Tell("looked in %s", a.address.Label())
-		history, err := readHistory(ctx, st, name)
-		if err != nil {
-			return err
-		}
-		text := display.Quote(name) + " is free\n"
-		if rows := lastRuns(history); len(rows) > 0 {
-			text += display.Align(rows)
-		}
-		return errors.Join(a.printf("%s", text), a.showSlots(ctx, st, name, store.Lease{}), exitWith(codeNoMatch))
 	case err != nil:
 		return explainWait(ctx, st, name, err)
 	case l.Left <= 0:
@@ -66,20 +54,22 @@ func (a *app) show(ctx context.Context, name string, asJSON bool) error {
 			return err
 		}
 	}
-	history, err := readHistory(ctx, st, l.Name)
-	if err != nil {
+	name = cmp.Or(l.Name, name)
+	history, err := readHistory(ctx, st, name)
+	switch {
+	case err != nil:
 		return err
-	}
-	next := a.nextInLine(ctx, st, l)
-	if asJSON {
-		row := display.Jobs{l.Name: history}.Row(l)
-		row.Next = next.Owner
-		err = a.printJSON(row)
-	} else {
-		err = errors.Join(a.showForPeople(l, next, history), a.showSlots(ctx, st, l.Name, l))
+	case missing:
+		err = errors.Join(a.printf("%s is free\n%s", display.Quote(name), display.Align(lastRuns(history))), a.showSlots(ctx, st, name, l))
+	case asJSON:
+		row := display.Jobs{name: history}.Row(l)
+		row.Next = a.nextInLine(ctx, st, a.notices.Fault, l)[name].Owner
+		err = output(display.JSON(a.stdout, row))
+	default:
+		err = errors.Join(a.showForPeople(l, a.nextInLine(ctx, st, a.notices.Fault, l)[name], history), a.showSlots(ctx, st, name, l))
 	}
 	if err == nil && l.Left <= 0 {
-		err = exitWith(codeNoMatch)
+		return exitWith(codeNoMatch)
 	}
 	return err
 }
@@ -93,20 +83,15 @@ func getAsPrinted(ctx context.Context, st store.Inspector, name string) (store.L
 	return l, err
 }
 
-// nextInLine returns the place of the process that waits for a lease, or zero.
-func (a *app) nextInLine(ctx context.Context, st store.Store, l store.Lease) store.Lease {
-	line, ok := store.As[store.LineInspector](st)
-	if !ok {
-		return store.Lease{}
-	}
-	places, err := line.NextInLine(ctx, []string{l.Name})
+// nextInLine returns the places of the processes that wait for these locks, by name.
+func (a *app) nextInLine(ctx context.Context, st store.Inspector, warn func(string, ...any), held ...store.Lease) map[string]store.Lease {
+	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	defer cancel()
+	places, err := humanize.NextInLine(ctx, st, held)
 	if err != nil {
-		a.notices.Fault("cannot tell who is next: %s", a.brief(err))
+		warn("cannot tell who is next: %s", a.brief(err))
 	}
-	if places[l.Name].Owner == l.Owner { // a grant may leave its place behind
-		return store.Lease{}
-	}
-	return places[l.Name]
+	return places
 }
 
 func (a *app) showForPeople(l, next store.Lease, history jobs.History) error {

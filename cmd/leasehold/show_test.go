@@ -43,15 +43,15 @@ func TestWhatShowPrintsIsSafeAndCanBePasted(t *testing.T) {
 func TestShowNamesWhoIsNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st, a := memory.New(), &app{stdout: tempFile(t)}
-		a.root = a.newRoot()
+		a.newRoot()
 		l, err := st.Acquire(t.Context(), store.Claim{Name: "job", Owner: "web1/1", TTL: time.Hour})
 		require.NoError(t, err)
 		_, err = st.Acquire(t.Context(), store.Claim{Name: "job", Owner: store.NewOwner("web2"), TTL: time.Hour, Waits: true, Waited: time.Minute})
 		require.ErrorIs(t, err, store.ErrHeld)
-		require.NoError(t, a.showForPeople(l, a.nextInLine(t.Context(), st, l), nil))
+		require.NoError(t, a.showForPeople(l, a.nextInLine(t.Context(), st, t.Errorf, l)["job"], nil))
 		assert.Regexp(t, `\nNext +web2 \(waiting for 1m\)\n`, contents(t, a.stdout))
 
 		time.Sleep(store.PlaceTTL)
-		assert.Zero(t, a.nextInLine(t.Context(), st, l), "web2 has given up")
+		assert.Zero(t, a.nextInLine(t.Context(), st, t.Errorf, l)["job"], "web2 has given up")
 	})
 }

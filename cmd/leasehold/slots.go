@@ -21,7 +21,7 @@ func furtherSlots(ctx context.Context, st store.Inspector, name string, n int, h
 	for _, r := range history {
 		rows[humanize.SlotNumber(name, r.Name)] = store.Lease{}
 	}
-	for row, err := range readList(ctx, st, name+" (") {
+	for row, err := range (limited{st}).List(ctx, name+" (") {
 		if err == nil {
 			rows[humanize.SlotNumber(name, row.Name)] = row
 		}
@@ -61,7 +61,7 @@ func (a *app) showSlots(ctx context.Context, st store.Inspector, name string, fi
 		}
 		rows := [][]string{{"SLOT", "HOLDER", "HELD FOR"}}
 		for _, l := range slots.Taken {
-			rows = append(rows, []string{display.Plain(l.Name), display.Holder(l), humanize.Age(l, l.Acquired)})
+			rows = append(rows, []string{display.Plain(l.Name), display.Jobs{}.Holder(l), humanize.Age(l, l.Acquired)})
 		}
 		return a.printf("\nTaken: %s\n%s", slots.Count(), display.Align(rows))
 	}

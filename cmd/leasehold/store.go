@@ -1,26 +1,39 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"iter"
 	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
+	"github.com/aaravsoft/leasehold/internal/servererr"
+	"github.com/aaravsoft/leasehold/store"
 )
 
-// open opens the store, and prints its warnings. It creates an SQLite file if there is none.
-func (a *app) open(ctx context.Context) (address.Store, error) { return a.warnOf(a.address.Open(ctx)) }
+// askLimit is the time limit for one request to the store.
+const askLimit = 10 * time.Second
 
-// openExisting is like open, but refuses a named file that does not exist.
-func (a *app) openExisting(ctx context.Context) (address.Store, error) {
-	return a.warnOf(a.address.OpenExisting(ctx))
+// withStore returns the function of a verb that works on the open store.
+func (a *app) withStore(mode address.Mode, verb func(ctx context.Context, st address.Store, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		st, err := a.open(cmd.Context(), mode)
+		if err != nil {
+			return err
+		}
+		defer st.Close()
+		return verb(cmd.Context(), st, args)
+	}
 }
 
-// openToRead is like openExisting, but also accepts a standby.
-func (a *app) openToRead(ctx context.Context) (address.Store, error) {
-	return a.warnOf(a.address.OpenToRead(ctx))
-}
-
-func (a *app) warnOf(st address.Store, err error) (address.Store, error) {
+// open opens the store, and prints its warnings.
+func (a *app) open(ctx context.Context, mode address.Mode) (address.Store, error) {
+	st, err := a.address.Open(ctx, mode)
 	if err != nil {
 		return nil, err
 	}
@@ -32,4 +45,67 @@ func (a *app) warnOf(st address.Store, err error) (address.Store, error) {
 		warn("%s", strings.TrimSpace(line))
 	}
 	return st, nil
+}
+
+// leases is a list that is read from the store each time a loop ranges over it.
+type leases = iter.Seq2[store.Lease, error]
+
+// limited is a store of which each answer is awaited for askLimit. A long list, or a slow reader of the output, may take
+// any time.
+type limited struct{ store.Inspector }
+
+func (l limited) List(ctx context.Context, prefix string) leases {
+	return func(yield func(store.Lease, error) bool) {
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		limit := time.AfterFunc(askLimit, func() { cancel(store.ErrLimit) })
+		defer limit.Stop()
+		for row, err := range l.Inspector.List(ctx, prefix) {
+			if late := !limit.Stop(); late && errors.Is(err, context.Canceled) {
+				err = &store.UnavailableError{Op: "list", Err: fmt.Errorf("no answer for %v", askLimit)}
+			}
+			if !yield(row, err) {
+				return
+			}
+			limit.Reset(askLimit)
+		}
+	}
+}
+
+func (l limited) Get(ctx context.Context, name string) (store.Lease, error) {
+	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	defer cancel()
+	return l.Inspector.Get(ctx, name)
+}
+
+// blockChecker is implemented by the stores on servers, where an open transaction can block a name.
+type blockChecker interface {
+	CheckBlocked(ctx context.Context, name string) error
+}
+
+// blockLimit is the time limit for that check. It has its own, because a blocked request may have used up askLimit.
+const blockLimit = 3 * time.Second
+
+// blocked returns an error that names the session whose transaction blocks a name. It returns nil if there is none, or
+// if the store cannot tell.
+func blocked(ctx context.Context, st store.Store, name string) error {
+	checker, ok := st.(blockChecker)
+	if !ok {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), blockLimit)
+	defer cancel()
+	err := checker.CheckBlocked(ctx, name)
+	if _, ok := errors.AsType[*servererr.BlockedError](err); !ok {
+		return nil
+	}
+	return err
+}
+
+// explainWait replaces the error of a request that has failed, if a transaction blocks the name.
+func explainWait(ctx context.Context, st store.Store, name string, err error) error {
+	if errors.Is(err, store.ErrUnavailable) {
+		return cmp.Or(blocked(ctx, st, name), err)
+	}
+	return err
 }

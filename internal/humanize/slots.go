@@ -1,6 +1,7 @@
 package humanize
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -65,4 +66,24 @@ func SlotsIn(leases []store.Lease) (all []*Slots) {
 // Count says how many slots are taken. The table does not know how many there are, only the highest one in use.
 func (s *Slots) Count() string {
 	return fmt.Sprintf("%d of at least %d slots", len(s.Taken), max(s.highest, len(s.Taken)))
+}
+
+// NextInLine returns the places of the processes that wait for these locks, by name. It returns none if the store is no
+// [store.LineInspector].
+func NextInLine(ctx context.Context, st store.Inspector, held []store.Lease) (map[string]store.Lease, error) {
+	line, ok := st.(store.LineInspector)
+	if !ok {
+		return nil, nil
+	}
+	var names []string
+	for _, l := range held {
+		names = append(names, l.Name)
+	}
+	places, err := line.NextInLine(ctx, names)
+	for _, l := range held {
+		if places[l.Name].Owner == l.Owner { // a grant may leave its place behind
+			delete(places, l.Name)
+		}
+	}
+	return places, err
 }

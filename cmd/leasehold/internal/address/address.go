@@ -26,15 +26,12 @@ const (
 // Store is the part of a store that the verbs use.
 type Store = stores.Store
 
-// Error is a mistake in the flags or the environment.
-type Error struct {
-	Usage bool // the flags do not fit together
-	error
-}
+// Error is a mistake in the configuration.
+type Error struct{ error }
 
 func (e *Error) Unwrap() error { return e.error }
 
-func errorf(format string, args ...any) error { return &Error{error: fmt.Errorf(format, args...)} }
+func errorf(format string, args ...any) error { return &Error{fmt.Errorf(format, args...)} }
 
 // Settings are the flags and variables that name a store.
 type Settings struct {
@@ -45,9 +42,8 @@ type Settings struct {
 	store, schema, table, passwordFile string
 	replicas                           []string
 
-	readOnly bool // see OpenToRead
-
 	// Open sets these.
+	mode     Mode
 	name     string
 	url      dsn.URL // of a server
 	password password
@@ -87,10 +83,22 @@ func (s *Settings) IsFile() bool {
 	return source == "" || stores.Of(target) == stores.SQLite
 }
 
-// Open opens the store, and creates an SQLite file if there is none. ctx limits the wait for a password from a pipe,
-// or for a person who logs in.
-func (s *Settings) Open(ctx context.Context) (st Store, err error) {
+// Mode says what a verb needs of the store.
+type Mode int
+
+// The modes.
+const (
+	Create   Mode = iota // an SQLite file is created if there is none
+	Existing             // a missing file is refused
+	ReadOnly             // likewise, and a standby will do
+)
+
+// Open opens the store. ctx limits the wait for a password from a pipe, or for a person who logs in.
+func (s *Settings) Open(ctx context.Context, mode Mode) (st Store, err error) {
+	s.mode = mode
 	switch target, source := s.target(); {
+	case mode != Create && s.MissingFile() != "":
+		return nil, errorf("%s names a file that does not exist: %s; run creates it", source, s.MissingFile())
 	case s.IsFile():
 		st, err = s.openFile()
 	case dsn.Trim(target) == "":
@@ -104,18 +112,12 @@ func (s *Settings) Open(ctx context.Context) (st Store, err error) {
 		st, err = s.openServer(ctx, target)
 	}
 	if errors.Is(err, store.ErrInvalid) { // here a bad name is a mistake in the configuration
-		return nil, &Error{error: err}
+		return nil, &Error{err}
 	}
 	if err != nil {
 		return nil, err
 	}
 	return st, nil
-}
-
-// OpenToRead is like OpenExisting for a verb that changes nothing. It also accepts a standby.
-func (s *Settings) OpenToRead(ctx context.Context) (Store, error) {
-	s.readOnly = true
-	return s.OpenExisting(ctx)
 }
 
 // IsSerious reports whether a warning of the store means that a job may run twice, or be skipped. Each warning about a
@@ -137,10 +139,8 @@ func (s *Settings) Label() string {
 
 // Flags returns the flags with which another command of the user reaches the open store. They hold no password.
 func (s *Settings) Flags() (words []string) {
-	if s.flags.Changed("store") {
-		if safe, ok := withoutPassword(s.store); ok {
-			words = append(words, "--store", safe)
-		}
+	if safe, ok := withoutPassword(s.store); ok {
+		words = append(words, "--store", safe)
 	}
 	for _, name := range []string{"schema", "table", "password-file"} {
 		if flag := s.flags.Lookup(name); flag.Changed {

@@ -48,7 +48,7 @@ func TestWithoutPassword(t *testing.T) {
 
 func TestLoginHintNamesALineEnd(t *testing.T) {
 	s := New(new(pflag.FlagSet), environ.List{StoreVar + "=sqlserver://app@host", PasswordVar + "=S3cret\r"}, t.Errorf)
-	st, err := s.Open(t.Context()) // it does not connect
+	st, err := s.Open(t.Context(), Existing) // it does not connect
 	require.NoError(t, err)
 	defer st.Close()
 	assert.Equal(t, "the password in $LEASEHOLD_PASSWORD has a line end in it", s.LoginHint())

@@ -1,7 +1,6 @@
 package address
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,15 +13,6 @@ import (
 	"github.com/aaravsoft/leasehold/internal/stores"
 	"github.com/aaravsoft/leasehold/store/sqlite"
 )
-
-// OpenExisting is like Open, but refuses a missing file.
-func (s *Settings) OpenExisting(ctx context.Context) (Store, error) {
-	if path := s.MissingFile(); path != "" {
-		_, source := s.target()
-		return nil, errorf("%s names a file that does not exist: %s; run creates it", source, path)
-	}
-	return s.Open(ctx)
-}
 
 // MissingFile returns the path of the SQLite file that the user has named, if it does not exist, and otherwise "". That is
 // more likely a typing error than an empty store.
@@ -53,7 +43,7 @@ func (s *Settings) openFile() (Store, error) {
 func (s *Settings) path() (string, error) {
 	for _, name := range []string{"schema", "table", "password-file", "replica"} {
 		if s.flags.Changed(name) {
-			return "", &Error{Usage: true, error: fmt.Errorf("--%s is for a store on a server", name)}
+			return "", fmt.Errorf("--%s is for a store on a server", name) // no Error, since it is wrong usage
 		}
 	}
 	target, source := s.target()
@@ -62,7 +52,7 @@ func (s *Settings) path() (string, error) {
 	}
 	path, err := stores.Path(target)
 	if err != nil {
-		return "", &Error{error: err}
+		return "", &Error{err}
 	}
 	return path, nil
 }

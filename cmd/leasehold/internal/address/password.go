@@ -19,16 +19,15 @@ type password struct {
 func (s *Settings) findPassword(ctx context.Context) (password, error) {
 	p, err := s.passwordOutsideURL(ctx)
 	inURL, has := s.url.Login.Password()
+	_, usesEntra := s.url.Param("fedauth")
 	switch {
-	case err != nil:
-		return p, err
-	case p.current == nil && inURL != "":
+	case err == nil && p.current == nil && inURL != "":
 		return password{secret.Fixed(inURL), "the store's URL"}, nil
 	case p.current == nil:
-		return p, nil
+		return p, err
 	case has:
 		return p, errorf("there is a password in the store's URL and another one in %s: remove one", p.origin)
-	case s.url.Login.Username() == "" && !usesEntra(s.url):
+	case s.url.Login.Username() == "" && !usesEntra:
 		return p, errorf("there is a password in %s, but the store's URL names no user: write USER@HOST", p.origin)
 	}
 	return p, nil
@@ -57,7 +56,7 @@ func (s *Settings) passwordOutsideURL(ctx context.Context) (password, error) {
 func (s *Settings) LoginHint() string {
 	if s.password.current == nil {
 		hint := "there is no password in the URL, $" + PasswordVar + " or --password-file"
-		if others := s.server().OtherPasswords; others != "" {
+		if others := s.Server().OtherPasswords; others != "" {
 			hint += ", so it must be in " + others
 		}
 		return hint

@@ -6,15 +6,23 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// State returns a word for a finding.
-func State(f store.Finding) string {
-	switch {
-	case f.Problem:
-		return "problem"
-	case f.Remedy != "":
-		return "advice"
+// FindingRow is a finding in JSON.
+type FindingRow struct {
+	Check  string `json:"check"`
+	State  string `json:"state"`
+	Found  string `json:"found"`
+	Remedy string `json:"remedy"`
+}
+
+// NewFindingRow returns the FindingRow of a finding.
+func NewFindingRow(f store.Finding) FindingRow {
+	row := FindingRow{f.Check, "ok", f.Found, f.Remedy}
+	if f.Problem {
+		row.State = "problem"
+	} else if f.Remedy != "" {
+		row.State = "advice"
 	}
-	return "ok"
+	return row
 }
 
 // Findings returns doctor's findings as a table, with each remedy on lines of its own.
@@ -31,7 +39,8 @@ func (t Terminal) Findings(findings []store.Finding) string {
 		if f.Remedy != "" {
 			texts = append(texts, wrap("→ "+Printable(f.Remedy), width)...)
 		}
-		out.rows = append(out.rows, []cell{{State(f), styles[State(f)]}, {text: Plain(f.Check)}, {text: texts[0]}})
+		state := NewFindingRow(f).State
+		out.rows = append(out.rows, []cell{{state, styles[state]}, {text: Plain(f.Check)}, {text: texts[0]}})
 		for _, text := range texts[1:] {
 			out.rows = append(out.rows, cells("", "", text))
 		}

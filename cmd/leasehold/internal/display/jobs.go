@@ -1,7 +1,9 @@
 package display
 
 import (
+	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/humanize"
@@ -12,43 +14,43 @@ import (
 // Jobs has the histories of jobs, by name. With them a list tells a failed job from one that is done.
 type Jobs map[string]jobs.History
 
+// ReadJobs returns the histories of all jobs whose names start with prefix.
+func ReadJobs(ctx context.Context, st store.Inspector, prefix string) (Jobs, error) {
+	all, _, err := jobs.ReadAll(ctx, st, prefix, math.MaxInt)
+	byName := Jobs{}
+	for _, history := range all {
+		byName[history[0].Name] = history
+	}
+	return byName, err
+}
+
+// Holder returns the text for the column HOLDER.
+func (j Jobs) Holder(l store.Lease) string {
+	holder, label := Instance(jobs.AsShown(l).Owner), j[l.Name].Label(l)
+	if store.IsBroken(l.Owner) {
+		label = "broken"
+	}
+	return holder + aside(label)
+}
+
 // cells returns a row of the short list.
 func (j Jobs) cells(l store.Lease, expiry string) []cell {
-	shown, holder := jobs.AsShown(l), Holder(l)
-	if label := j[l.Name].Label(l); label != "" {
-		holder = Instance(shown.Owner) + " (" + label + ")"
-	}
-	return cells(Plain(l.Name), holder, humanize.Age(l, shown.Acquired), expiry, Plain(shown.Metadata))
+	shown := jobs.AsShown(l)
+	return cells(Plain(l.Name), j.Holder(l), humanize.Age(l, shown.Acquired), expiry, Plain(shown.Metadata))
 }
 
 // owner returns the whole owner, and its label unless the owner says the same.
 func (j Jobs) owner(l store.Lease) string {
-	if label := j[l.Name].Label(l); label != "" && label != store.Finished {
-		return Plain(l.Owner) + " (" + label + ")"
+	if label := j[l.Name].Label(l); label != store.Finished {
+		return Plain(l.Owner) + aside(label)
 	}
 	return Plain(l.Owner)
-}
-
-// Row is [NewRow], with what the job's history says.
-func (j Jobs) Row(l store.Lease) Row {
-	row := NewRow(l)
-	if run, ok := j[l.Name].Behind(l); ok {
-		row.Outcome = run.Outcome
-	}
-	if jobs.IsPause(l) {
-		row.Outcome = jobs.Paused
-	}
-	return row
 }
 
 // PausedBy says who has paused a name, until when, and why.
 func PausedBy(l store.Lease) string {
 	l = jobs.AsShown(l)
-	s := fmt.Sprintf("%s is paused by %s until %s", Quote(l.Name), Instance(l.Owner), Stamp(l.Expires))
-	if l.Metadata != "" {
-		s += " (" + Plain(l.Metadata) + ")"
-	}
-	return s
+	return fmt.Sprintf("%s is paused by %s until %s%s", Quote(l.Name), Instance(l.Owner), Stamp(l.Expires), aside(l.Metadata))
 }
 
 // ClosedAfter says how a run has ended, and how long its row keeps the name closed.
@@ -68,9 +70,9 @@ func Ran(r jobs.Run) string {
 func Runs(runs []jobs.Run, width int) string {
 	rows := [][]string{{"BEGAN", "BY", "TOOK", "OUTCOME"}}
 	for _, r := range runs {
-		rows = append(rows, []string{Stamp(r.Began), Instance(r.Owner), r.Length(), outcome(r)})
+		rows = append(rows, []string{Stamp(r.Began), Instance(r.Owner), r.Length(), r.Word() + aside(r.Why())})
 	}
-	return fit(rows, width)
+	return Fit(rows, width)
 }
 
 // LastRuns returns a table with the last run of each job. A pause in force takes the place of its outcome.
@@ -86,21 +88,7 @@ func LastRuns(all []jobs.History, width int) string {
 		}
 		rows = append(rows, []string{Plain(h[0].Name), succeeded, ran, h.Current().Summary()})
 	}
-	return fit(rows, width)
-}
-
-func fit(rows [][]string, width int) string {
-	if width == 0 {
-		return Align(rows)
-	}
 	return Fit(rows, width)
-}
-
-func outcome(r jobs.Run) string {
-	if why := r.Why(); why != "" {
-		return r.Word() + " (" + why + ")"
-	}
-	return r.Word()
 }
 
 // RunRow is a run in JSON.

@@ -52,11 +52,18 @@ type Row struct {
 	Outcome jobs.Outcome `json:"outcome,omitempty"` // of the job's run that has written the row
 }
 
-// NewRow returns the Row of a lease.
-func NewRow(l store.Lease) Row {
-	return Row{
+// Row returns the Row of a lease.
+func (j Jobs) Row(l store.Lease) Row {
+	row := Row{
 		Name: l.Name, Owner: l.Owner, Metadata: l.Metadata,
 		Acquired: l.Acquired.UTC(), Renewed: l.Renewed.UTC(), Expires: l.Expires.UTC(),
 		LeftSeconds: l.Left.Seconds(), Expired: expired(l),
 	}
+	if run, ok := j[l.Name].Behind(l); ok {
+		row.Outcome = run.Outcome
+	}
+	if jobs.IsPause(l) {
+		row.Outcome = jobs.Paused
+	}
+	return row
 }

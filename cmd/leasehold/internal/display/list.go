@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/aaravsoft/leasehold/internal/humanize"
-	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -30,8 +29,8 @@ var listColumns = []column{{cutMiddles, 10}, {cutHolders, 14}, {}, {}, {cutEnds,
 type List struct {
 	Jobs Jobs
 
-	// Next returns the places in line of some names. The short list then has a column for them, if a process waits.
-	Next func(names []string) map[string]store.Lease
+	// Next returns the places in line of some locks, by name. The short list has a column for them, if a process waits.
+	Next func([]store.Lease) map[string]store.Lease
 
 	out    *bufio.Writer
 	format Format
@@ -84,28 +83,18 @@ func (list *List) addNext() {
 	if list.Next == nil || len(list.leases) == 0 {
 		return
 	}
-	var names []string
-	for _, l := range list.leases {
-		names = append(names, l.Name)
-	}
-	t, places, notes := &list.table, list.Next(names), len(listColumns)-1
-	rows := t.rows[len(t.rows)-len(names):]
-	next := make([]cell, len(rows))
-	for i, l := range list.leases {
-		if owner := places[l.Name].Owner; owner != l.Owner { // a grant may leave its place behind
-			next[i].text = Instance(owner)
-		}
-	}
+	t, places, notes := &list.table, list.Next(list.leases), len(listColumns)-1
+	rows := t.rows[len(t.rows)-len(list.leases):]
 	if len(t.columns) == len(listColumns) {
-		if !slices.ContainsFunc(next, func(c cell) bool { return c.text != "" }) {
+		if !slices.ContainsFunc(list.leases, func(l store.Lease) bool { return places[l.Name].Owner != "" }) {
 			return
 		}
 		t.columns, t.longest = slices.Insert(slices.Clone(listColumns), notes, column{cut: cutMiddles, least: 8}), nil
 		t.rows = append([][]cell{slices.Insert(listHeadings(), notes, cell{text: "NEXT"})}, rows...)
 		rows = t.rows[1:]
 	}
-	for i := range rows {
-		rows[i] = slices.Insert(rows[i], notes, next[i])
+	for i, l := range list.leases {
+		rows[i] = slices.Insert(rows[i], notes, cell{text: Instance(places[l.Name].Owner)})
 	}
 }
 
@@ -137,17 +126,4 @@ func expiry(l store.Lease) string {
 		return "expired " + humanize.Age(l, l.Expires) + " ago"
 	}
 	return "in " + humanize.Left(l)
-}
-
-// Holder returns the text for the column HOLDER.
-func Holder(l store.Lease) string {
-	switch {
-	case store.IsBroken(l.Owner):
-		return Instance(l.Owner) + " (broken)"
-	case jobs.IsPause(l):
-		return Instance(jobs.AsShown(l).Owner) + " (paused)"
-	case store.IsFinished(l.Owner):
-		return Instance(l.Owner) + " (done)"
-	}
-	return Instance(l.Owner)
 }

@@ -97,8 +97,8 @@ func TestListKeepsTheOutcomeWhenItCutsAHolder(t *testing.T) {
 func TestListSaysWhoIsNext(t *testing.T) {
 	var out strings.Builder
 	list := NewList(&out, Short, 0)
-	list.Next = func([]string) map[string]store.Lease {
-		return map[string]store.Lease{"0": {Owner: "web1"}, "700": {Owner: "web2"}, "1200": {Owner: "web3"}}
+	list.Next = func([]store.Lease) map[string]store.Lease {
+		return map[string]store.Lease{"700": {Owner: "web2"}, "1200": {Owner: "web3"}}
 	}
 	for i := range 3 * listBlock {
 		l := at(start, "web1", 0, 0)

@@ -25,15 +25,10 @@ const (
 // wait for a reader. One goroutine writes; it ends with Flush or with the process.
 type Notices struct {
 	Level Level
-	lines chan line
 
-	hidden []string // see Hide
-}
-
-// line is a message. If written is set, it is closed when all messages before it are written.
-type line struct {
-	text    string
-	written chan struct{}
+	lines   chan string   // "" ends the writer
+	written chan struct{} // closed then
+	hidden  []string      // see Hide
 }
 
 const (
@@ -43,14 +38,11 @@ const (
 
 // NewNotices returns Notices of level Normal that write to w.
 func NewNotices(w io.Writer) *Notices {
-	n := &Notices{Level: Normal, lines: make(chan line, maxLines)}
+	n := &Notices{Level: Normal, lines: make(chan string, maxLines), written: make(chan struct{})}
 	go func() {
-		for l := range n.lines {
-			if l.written != nil {
-				close(l.written)
-				return
-			}
-			_, _ = io.WriteString(w, l.text) // there is no other place to report the error
+		defer close(n.written)
+		for line := <-n.lines; line != ""; line = <-n.lines {
+			_, _ = io.WriteString(w, line) // there is no other place to report the error
 		}
 	}()
 	return n
@@ -58,17 +50,15 @@ func NewNotices(w io.Writer) *Notices {
 
 // Flush waits until all messages are written, for a limited time. Later messages are dropped.
 func (n *Notices) Flush() {
-	limit := time.NewTimer(flushLimit)
-	defer limit.Stop()
-	last := line{written: make(chan struct{})}
+	limit := time.After(flushLimit)
 	select {
-	case n.lines <- last:
-	case <-limit.C:
+	case n.lines <- "":
+	case <-limit:
 		return
 	}
 	select {
-	case <-last.written:
-	case <-limit.C:
+	case <-n.written:
+	case <-limit:
 	}
 }
 
@@ -81,7 +71,7 @@ func (n *Notices) say(at Level, format string, args ...any) {
 		text = strings.ReplaceAll(text, secret, "(not shown)")
 	}
 	select {
-	case n.lines <- line{text: "leasehold: " + Printable(text) + "\n"}:
+	case n.lines <- "leasehold: " + Printable(text) + "\n":
 	default:
 	}
 }

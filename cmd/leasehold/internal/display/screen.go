@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"iter"
 	"os"
 	"os/signal"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
+	"github.com/aaravsoft/leasehold/internal/backoff"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -51,7 +51,7 @@ func (s *screen) draw(lines []string) error {
 
 // listen starts waiting for a key, if the input is a terminal.
 func (s *screen) listen() {
-	if s.cooked == nil && inForeground(s.In) {
+	if s.cooked == nil && procgroup.InForeground(descriptor(s.In)) {
 		s.cooked, _ = term.MakeRaw(descriptor(s.In)) // without raw mode, ^C still works as a signal
 	}
 	if s.cooked != nil && s.key == nil {
@@ -82,25 +82,16 @@ func (s *screen) close() {
 	s.cooked, s.last = nil, nil
 }
 
-// Watch shows the leases on the whole terminal, until ctx ends or the user quits. It reads them once a second, and
-// shows errors of the store in the words of explain. It fails if it cannot write, or if the store refuses the first
-// reading for good.
-func (t Terminal) Watch(ctx context.Context, title string, list func(context.Context) iter.Seq2[store.Lease, error],
-	histories func(context.Context) (Jobs, error), explain func(error) string,
-) error {
+// Watch shows the leases whose names start with prefix on the whole terminal, until ctx ends or the user quits. It reads
+// them once a second, and shows errors of the store in the words of explain. It fails if it cannot write, or if the store
+// refuses the first reading for good.
+func (t Terminal) Watch(ctx context.Context, title string, st store.Inspector, prefix string, explain func(error) string) error {
 	var reader sync.WaitGroup
 	defer reader.Wait()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	readings := make(chan reading)
-	look := func() reading {
-		r := read(list(ctx))
-		if r.err == nil {
-			r.jobs, r.err = histories(ctx)
-		}
-		return r
-	}
-	reader.Go(func() { poll(ctx, look, readings) }) // keys must work while the store is silent
+	reader.Go(func() { poll(ctx, st, prefix, readings) }) // keys must work while the store is silent
 
 	stops := make(chan os.Signal, 1)
 	procgroup.NotifyStop(stops)
@@ -120,7 +111,7 @@ func (t Terminal) Watch(ctx context.Context, title string, list func(context.Con
 			if s.key = nil; key != ctrlZ {
 				return nil
 			}
-			sendStop()
+			procgroup.SendStop()
 			continue
 		case <-stops: // give the shell its own screen back
 			s.close()
@@ -137,17 +128,19 @@ func (t Terminal) Watch(ctx context.Context, title string, list func(context.Con
 }
 
 // poll sends a reading every second, until ctx ends.
-func poll(ctx context.Context, look func() reading, readings chan<- reading) {
-	tick := time.Tick(WatchInterval)
-	for r := look(); ctx.Err() == nil; r = look() {
+func poll(ctx context.Context, st store.Inspector, prefix string, readings chan<- reading) {
+	for next := time.Now(); backoff.Sleep(ctx, time.Until(next)); {
+		next = time.Now().Add(WatchInterval)
+		r := read(st.List(ctx, prefix))
+		if r.err == nil {
+			r.jobs, r.err = ReadJobs(ctx, st, prefix)
+		}
+		if ctx.Err() != nil {
+			return // the error is not the store's
+		}
 		select {
 		case readings <- r:
 		case <-ctx.Done():
-		}
-		select {
-		case <-tick:
-		case <-ctx.Done():
-			return
 		}
 	}
 }

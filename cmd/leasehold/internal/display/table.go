@@ -47,6 +47,9 @@ const columnGap = 2
 
 // Align returns rows of equal length as lines with aligned columns.
 func Align(rows [][]string) string {
+	if len(rows) == 0 {
+		return ""
+	}
 	t := table{columns: make([]column, len(rows[0]))}
 	for _, row := range rows {
 		t.rows = append(t.rows, cells(row...))
@@ -56,6 +59,9 @@ func Align(rows [][]string) string {
 
 // Fit is like [Align], but breaks the last column into lines that fit a width. 0 means no limit.
 func Fit(rows [][]string, width int) string {
+	if width == 0 {
+		return Align(rows)
+	}
 	last := len(rows[0]) - 1
 	for x := range last {
 		widest := slices.MaxFunc(rows, func(a, b []string) int { return widthOf(a[x]) - widthOf(b[x]) })

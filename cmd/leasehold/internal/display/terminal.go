@@ -39,10 +39,7 @@ func (t Terminal) plain() bool {
 
 // size returns zeros if the output is not a terminal.
 func (t Terminal) size() (width, height int) {
-	width, height, err := term.GetSize(descriptor(t.Out))
-	if err != nil {
-		return 0, 0
-	}
+	width, height, _ = term.GetSize(descriptor(t.Out))
 	return width, height
 }
 

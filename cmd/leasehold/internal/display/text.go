@@ -16,12 +16,12 @@ func Stamp(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05 -0
 // Span formats a duration for people: "250ms", "3m12s".
 func Span(d time.Duration) string { return humanize.Span(d) }
 
-// Count formats a number of things: "1 lock", "2 locks".
-func Count(n int, thing string) string {
-	if n != 1 {
-		thing += "s"
+// aside returns a text in parentheses, to follow another one. An empty text stays empty.
+func aside(text string) string {
+	if text == "" {
+		return ""
 	}
-	return fmt.Sprint(n, " ", thing)
+	return " (" + Plain(text) + ")"
 }
 
 // Instance returns the part of an owner that people need.
@@ -40,20 +40,16 @@ func RefusedBy(err *store.HeldError) string {
 
 // HeldBy says who holds a lease, and since when.
 func HeldBy(l store.Lease) string {
-	if jobs.IsPause(l) {
+	name, holder := Quote(l.Name), Instance(l.Owner)
+	switch {
+	case jobs.IsPause(l):
 		return PausedBy(l)
+	case store.IsFinished(l.Owner): // the row does not say whether the work has succeeded
+		return fmt.Sprintf("%s is closed: the run of %s ended at %s; it is free again in %s", name, holder, Stamp(l.Renewed), Span(l.Left))
+	case store.IsBroken(l.Owner):
+		return fmt.Sprintf("%s was taken from %s by an operator; it is free at the latest in %s", name, holder, Span(l.Left))
 	}
-	if store.IsFinished(l.Owner) { // the row does not say whether the work has succeeded
-		return fmt.Sprintf("%s is closed: the run of %s ended at %s; it is free again in %s", Quote(l.Name), Instance(l.Owner), Stamp(l.Renewed), Span(l.Left))
-	}
-	if store.IsBroken(l.Owner) {
-		return fmt.Sprintf("%s was taken from %s by an operator; it is free at the latest in %s", Quote(l.Name), Instance(l.Owner), Span(l.Left))
-	}
-	s := fmt.Sprintf("%s is held by %s since %s", Quote(l.Name), Instance(l.Owner), Stamp(l.Acquired))
-	if l.Metadata != "" {
-		s += " (" + Plain(l.Metadata) + ")"
-	}
-	return s
+	return fmt.Sprintf("%s is held by %s since %s%s", name, holder, Stamp(l.Acquired), aside(l.Metadata))
 }
 
 // Plain makes text from the store safe to print. Other programs wrote it, and it must not control this terminal.

@@ -102,7 +102,11 @@ func (w *watch) frame(width, height int, now time.Time) []string {
 
 // head returns the first lines: the store on the left, the number of locks and the time on the right.
 func (w *watch) head(width int, now time.Time) []string {
-	right := "q quits  " + w.over() + Count(len(w.leases), "lock") + "  " + now.Format(time.TimeOnly)
+	locks := fmt.Sprint(w.over(), len(w.leases), " locks")
+	if len(w.leases) == 1 {
+		locks = "1 lock"
+	}
+	right := "q quits  " + locks + "  " + now.Format(time.TimeOnly)
 	left := cutMiddle(w.store, max(width-len(right)-columnGap, 8))
 	gap := strings.Repeat(" ", max(width-len(right)-widthOf(left), 1))
 	lines := []string{w.paint(bold, left) + gap + w.paint(faint, right)}
@@ -122,7 +126,12 @@ func (w *watch) list(leases []store.Lease, width int) *table {
 	t.rows = append(t.rows, head)
 	for _, l := range leases {
 		row := w.jobs.cells(l, gauge(l))
-		row[0].style, row[1].style, row[3].style = bold, holderStyle(l), gaugeStyle(l)
+		row[0].style, row[3].style = bold, gaugeStyle(l)
+		if expired(l) {
+			row[1].style = faint
+		} else if humanize.Since(l, l.Acquired) < freshFor {
+			row[1].style = newer
+		}
 		t.rows = append(t.rows, row)
 	}
 	return t
@@ -142,16 +151,6 @@ func (w *watch) log(width int) []string {
 }
 
 func (w *watch) paint(style, text string) string { return (&table{plain: w.plain}).paint(style, text) }
-
-func holderStyle(l store.Lease) string {
-	switch {
-	case expired(l):
-		return faint
-	case humanize.Since(l, l.Acquired) < freshFor:
-		return newer
-	}
-	return ""
-}
 
 // gauge draws the part of a lease that is left.
 func gauge(l store.Lease) string {

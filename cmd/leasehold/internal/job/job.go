@@ -25,10 +25,10 @@ type Job struct {
 	Wait      time.Duration // negative: no limit
 	Scheduled bool          // Wait is zero only for holders: the job waits for the store, for a part of MinHold
 	TTL       time.Duration
-	MinHold   time.Duration  // not positive: none
-	Reopen    bool           // a command that fails ends the minimum hold
-	MaxHold   time.Duration  // not positive: no limit
-	History   *time.Duration // how long runs are remembered; nil: the default
+	MinHold   time.Duration // not positive: none
+	Reopen    bool          // a command that fails ends the minimum hold
+	MaxHold   time.Duration // not positive: no limit
+	History   time.Duration // how long runs are remembered; negative: the default
 	Grace     time.Duration
 	Metadata  string
 	Instance  string

@@ -26,19 +26,14 @@ func (j Job) scheduleOptions() (opts []mutex.Option) {
 	if j.Reopen {
 		opts = append(opts, mutex.WithReopenOnFailure())
 	}
-	if j.History != nil {
-		opts = append(opts, mutex.WithHistory(*j.History))
+	if j.History >= 0 {
+		opts = append(opts, mutex.WithHistory(j.History))
 	}
 	return opts
 }
 
 // recorded reports whether the run is kept in a history.
-func (j Job) recorded() bool {
-	if j.History != nil {
-		return *j.History > 0
-	}
-	return j.MinHold > 0
-}
+func (j Job) recorded() bool { return j.History > 0 || j.History < 0 && j.MinHold > 0 }
 
 // waitsForStore reports whether a scheduled run may still wait for a store that cannot be opened.
 func (r *runner) waitsForStore() bool {
@@ -87,7 +82,7 @@ func ending(outcome error, started bool) error {
 // check. It comes after the release, so that no run of a plain lock waits for the question.
 func (c *command) recordByHand(end error, took time.Duration) {
 	st, readable := store.As[jobs.Store](c.store)
-	if !readable || c.MinHold > 0 || c.History != nil {
+	if !readable || c.MinHold > 0 || c.History >= 0 {
 		return
 	}
 	run := jobs.Run{Name: c.guard.Name(), Owner: c.guard.Owner(), Took: took, Outcome: jobs.Succeeded}

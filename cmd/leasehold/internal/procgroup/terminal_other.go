@@ -9,3 +9,9 @@ func NotifyStop(chan<- os.Signal) {}
 
 // Suspend does nothing, like [NotifyStop].
 func Suspend() {}
+
+// SendStop does nothing, like [NotifyStop].
+func SendStop() {}
+
+// InForeground is always true: the tool knows no background here.
+func InForeground(int) bool { return true }

@@ -119,3 +119,12 @@ func untilContinued(f func() error) error {
 	}
 	return nil
 }
+
+// SendStop does what the terminal does with ^Z when it is not in raw mode.
+func SendStop() { _ = unix.Kill(0, unix.SIGTSTP) }
+
+// InForeground reports whether this process may read keys from a terminal. In the background it would be stopped for that.
+func InForeground(fd int) bool {
+	front, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
+	return err == nil && front == unix.Getpgrp()
+}
