@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/chart"
+	"github.com/aaravsoft/leasehold/internal/testkit/plot"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
@@ -163,14 +164,14 @@ func TestGrowth(t *testing.T) {
 	if *growth {
 		sizes, processes = []int{10, 100, 1000, 10_000, 100_000}, []int{1, 10, 100, 1000}
 	}
-	picture := chart.Lines{
+	picture := plot.Lines{
 		Title: "Statements a second for locks that are held", Subtitle: "Simulated with a TTL of 30 s. The dashed line has a statement for each lock.",
 		X: "locks held by all processes together", Format: chart.Number,
 	}
 	colours := []string{chart.Green, chart.Blue, chart.Amber, chart.Red}
 	say("| locks held | processes | statements a second | formula | rows written a second | memory of a lock |\n|---|---|---|---|---|---|\n")
 	for i, p := range processes {
-		line := chart.Line{Name: processCount(p), Colour: colours[i]}
+		line := plot.Line{Name: processCount(p), Colour: colours[i]}
 		for _, locks := range sizes {
 			if locks < p {
 				continue
@@ -191,7 +192,7 @@ func TestGrowth(t *testing.T) {
 		return
 	}
 	first, last := float64(sizes[0]), float64(sizes[len(sizes)-1])
-	picture.Lines = append(picture.Lines, chart.Line{
+	picture.Lines = append(picture.Lines, plot.Line{
 		Name: "one by one", Colour: "#7a828e", Dashed: true,
 		Points: [][2]float64{{first, first / defaultRenew.Seconds()}, {last, last / defaultRenew.Seconds()}},
 	})

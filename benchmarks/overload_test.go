@@ -19,6 +19,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
+	"github.com/aaravsoft/leasehold/internal/testkit/plot"
 	"github.com/aaravsoft/leasehold/internal/testkit/proxy"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
@@ -38,7 +39,7 @@ type listedStore interface {
 // deadline of 1 s. The rate doubles until the store is overloaded, and finer steps find the best rate. Then come a lasting
 // load of twice that rate, and a burst. Run it with -benchtime 1x; -pictures FOLDER draws served against offered.
 func BenchmarkOverload(b *testing.B) {
-	picture := chart.Lines{
+	picture := plot.Lines{
 		Title: "Requests served in each second", Subtitle: "One client. Each request has its own name, 5 ms of work and a deadline of 1 s.",
 		X: "requests offered in each second", Format: chart.Number, Linear: true,
 	}
@@ -61,7 +62,7 @@ func BenchmarkOverload(b *testing.B) {
 			st := server.open(b)
 			b.Cleanup(func() { require.NoError(b, st.Close()) })
 			if points := overload(b, st, server.first); server.colour != "" {
-				picture.Lines = append(picture.Lines, chart.Line{Name: server.name, Colour: server.colour, Points: points})
+				picture.Lines = append(picture.Lines, plot.Line{Name: server.name, Colour: server.colour, Points: points})
 			}
 		})
 	}

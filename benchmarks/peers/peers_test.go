@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/chart"
+	"github.com/aaravsoft/leasehold/internal/testkit/plot"
 	"github.com/aaravsoft/leasehold/internal/testkit/proxy"
 )
 
@@ -103,7 +104,8 @@ func BenchmarkOverhold(b *testing.B) {
 	rows := map[string][]string{}
 	picture := chart.Rows{
 		Title:    "Two holders: for how long the old one works on beside the next",
-		Subtitle: fmt.Sprintf("The worst of %d rounds, with leases of %s. A green bar ends before the next holder begins.", rounds, seconds(ttl)), Format: chart.Seconds,
+		Subtitle: fmt.Sprintf("The worst of %d rounds, with leases of %s. A green bar ends before the next holder begins.", rounds, seconds(ttl)),
+		Axis:     plot.LinearAxis, Format: chart.Seconds,
 	}
 	bars := map[string]map[string]chart.Row{}
 	each(b, func(b *testing.B, p peer, s server) {
@@ -226,7 +228,7 @@ func BenchmarkHandOver(b *testing.B) {
 	rows := map[string][]string{}
 	picture := chart.Rows{
 		Title:    "Hand-over: from an Unlock to the Lock of a process that waits",
-		Subtitle: "From the median to the longest", Log: true, Format: chart.Seconds,
+		Subtitle: "From the median to the longest", Axis: chart.LogAxis, Format: chart.Seconds,
 	}
 	bars := map[time.Duration][]chart.Row{}
 	each(b, func(b *testing.B, p peer, s server) {

@@ -1,5 +1,4 @@
-// Package chart draws measurements as SVG pictures. [Rows] shows each measured thing as a bar, and [Lines] shows how
-// values grow. The colours are readable on light and dark pages.
+// Package chart draws measurements as SVG pictures. The colours are readable on light and dark pages.
 package chart
 
 import (
@@ -10,26 +9,28 @@ import (
 	"strings"
 )
 
-// The colours of values. Text and axes are grey.
+// The colours. Text and axes are grey.
 const (
 	Blue  = "#2f74d0"
 	Green = "#2f8f5b"
 	Red   = "#d1383d"
 	Amber = "#c98a1b"
-
-	grey = "#7a828e"
+	Grey  = "#7a828e"
 )
 
+// Sizes in a picture.
 const (
-	width  = 880
-	small  = 13  // font size of labels; titles have 15
-	letter = 7.8 // the average width of a letter
+	Width  = 880
+	Letter = 7.8 // the average width of a letter
+
+	small = 13 // font size of labels; titles have 15
 )
 
-// canvas collects the elements of a picture.
-type canvas struct{ strings.Builder }
+// Canvas collects the elements of a picture.
+type Canvas struct{ strings.Builder }
 
-func (c *canvas) text(x, y float64, anchor, colour, text string, more ...string) {
+// Text draws a text. more are further attributes.
+func (c *Canvas) Text(x, y float64, anchor, colour, text string, more ...string) {
 	fmt.Fprintf(c, `<text x="%.1f" y="%.1f" text-anchor="%s" fill="%s" %s>%s</text>`+"\n", x, y, anchor, colour, strings.Join(more, " "), escape(text))
 }
 
@@ -40,83 +41,47 @@ func escape(text string) string {
 	return escaped.String()
 }
 
-func (c *canvas) line(x1, y1, x2, y2 float64, colour string, more ...string) {
+// Line draws a straight line.
+func (c *Canvas) Line(x1, y1, x2, y2 float64, colour string, more ...string) {
 	fmt.Fprintf(c, `<path d="M%.1f %.1fL%.1f %.1f" stroke="%s" %s/>`+"\n", x1, y1, x2, y2, colour, strings.Join(more, " "))
 }
 
-// title draws the titles, and returns where the chart starts.
-func (c *canvas) title(title, subtitle string) (y float64) {
-	c.text(0, 18, "start", grey, title, `font-size="15" font-weight="600"`)
+// Title draws the titles, and returns where the chart starts.
+func (c *Canvas) Title(title, subtitle string) (y float64) {
+	c.Text(0, 18, "start", Grey, title, `font-size="15" font-weight="600"`)
 	if subtitle == "" {
 		return 34
 	}
-	c.text(0, 38, "start", grey, subtitle)
+	c.Text(0, 38, "start", Grey, subtitle)
 	return 54
 }
 
-// write writes the complete picture.
-func (c *canvas) write(w io.Writer, title string, height float64) error {
+// Finish writes the complete picture.
+func (c *Canvas) Finish(w io.Writer, title string, height float64) error {
 	_, err := fmt.Fprintf(w, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %.0f" role="img" font-size="%d"
   font-family="system-ui, -apple-system, 'Segoe UI', Helvetica, Arial, sans-serif">
 <title>%s</title>
 %s</svg>
-`, width, height, small, escape(title), c.String())
+`, Width, height, small, escape(title), c.String())
 	return err
 }
 
-// axis maps values to positions in the picture.
-type axis struct {
-	from, to float64 // values
-	low, up  float64 // their positions
-	log      bool
+// Axis maps values to positions in the picture.
+type Axis struct {
+	Ticks []float64
+	At    func(value float64) (position float64)
 }
 
-// newAxis returns an axis that starts and ends at a tick.
-func newAxis(least, most float64, log bool, low, up float64) axis {
-	a := axis{from: min(least, 0), to: most, low: low, up: up, log: log}
-	if log {
-		const near = 0.05 // decades by which a value may lie outside, instead of another decade that is empty
-		a.from = math.Pow(10, math.Floor(math.Log10(least)+near))
-		a.to = max(math.Pow(10, math.Ceil(math.Log10(most)-near)), 10*a.from)
-		return a
+// LogAxis returns a logarithmic axis for the values from least to most. It has a tick at both ends, low and up.
+func LogAxis(least, most, low, up float64) (a Axis) {
+	const near = 0.05 // decades by which a value may lie outside, instead of another decade that is empty
+	from := math.Floor(math.Log10(least) + near)
+	to := max(math.Ceil(math.Log10(most)-near), from+1)
+	for decade := from; decade <= to; decade++ {
+		a.Ticks = append(a.Ticks, math.Pow(10, decade))
 	}
-	step := a.step()
-	a.from, a.to = math.Floor(a.from/step)*step, math.Ceil(a.to/step)*step
+	a.At = func(v float64) float64 { return low + (math.Log10(v)-from)/(to-from)*(up-low) }
 	return a
-}
-
-func (a axis) at(v float64) float64 {
-	part := (v - a.from) / (a.to - a.from)
-	if a.log {
-		part = math.Log(v/a.from) / math.Log(a.to/a.from)
-	}
-	return a.low + part*(a.up-a.low)
-}
-
-// step returns the distance between ticks on a linear axis: 1, 2 or 5, times a power of ten.
-func (a axis) step() float64 {
-	rough := (a.to - a.from) / 8
-	size := math.Pow(10, math.Floor(math.Log10(rough)))
-	for _, n := range []float64{1, 2, 5} {
-		if n*size >= rough {
-			return n * size
-		}
-	}
-	return 10 * size
-}
-
-func (a axis) ticks() (ticks []float64) {
-	if a.log {
-		for v := a.from; v <= a.to*1.001; v *= 10 {
-			ticks = append(ticks, v)
-		}
-		return ticks
-	}
-	step := a.step()
-	for i := range int(math.Round((a.to-a.from)/step)) + 1 {
-		ticks = append(ticks, a.from+float64(i)*step)
-	}
-	return ticks
 }
 
 // Seconds formats a number of seconds with a unit: "250 µs", "1.3 ms", "42 s".

@@ -1,4 +1,4 @@
-package chart
+package chart_test
 
 import (
 	"encoding/xml"
@@ -11,6 +11,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/chart"
+	"github.com/aaravsoft/leasehold/internal/testkit/plot"
 )
 
 var keep = flag.String("keep", "", "write the pictures into this folder, to look at them")
@@ -18,26 +21,26 @@ var keep = flag.String("keep", "", "write the pictures into this folder, to look
 // TestPictures draws one of each kind, with names that have to be escaped.
 func TestPictures(t *testing.T) {
 	for name, picture := range map[string]interface{ Write(io.Writer) error }{
-		"rows": Rows{
-			Title: "Answers of <a store> & \x1b\xff\uffff more", Subtitle: "half of the answers to 99 %; the thin line leads to the slowest", Log: true, Format: Seconds,
-			Rows: []Row{
+		"rows": chart.Rows{
+			Title: "Answers of <a store> & \x1b\xff\uffff more", Subtitle: "half of the answers to 99 %; the thin line leads to the slowest", Axis: chart.LogAxis, Format: chart.Seconds,
+			Rows: []chart.Row{
 				{Label: "one store"},
-				{Label: "acquire", From: 0.0004, To: 0.002, Far: 0.03, Colour: Blue, Text: "0.4 ms, 2 ms, 30 ms"},
-				{Label: "release", From: 0.0005, To: 0.0005, Far: 0.0005, Colour: Green, Text: "0.5 ms"},
+				{Label: "acquire", From: 0.0004, To: 0.002, Far: 0.03, Colour: chart.Blue, Text: "0.4 ms, 2 ms, 30 ms"},
+				{Label: "release", From: 0.0005, To: 0.0005, Far: 0.0005, Colour: chart.Green, Text: "0.5 ms"},
 			},
 		},
-		"bars": Rows{
-			Title: "Two holders", Format: Seconds,
-			Rows: []Row{
-				{Label: "leasehold", To: -0.3, Colour: Green, Text: "-0.3 s"},
-				{Label: "another one", To: 8.3, Colour: Red, Text: "8.3 s"},
+		"bars": chart.Rows{
+			Title: "Two holders", Axis: plot.LinearAxis, Format: chart.Seconds,
+			Rows: []chart.Row{
+				{Label: "leasehold", To: -0.3, Colour: chart.Green, Text: "-0.3 s"},
+				{Label: "another one", To: 8.3, Colour: chart.Red, Text: "8.3 s"},
 			},
 		},
-		"lines": Lines{
-			Title: "Growth", X: "locks", Format: Number,
-			Lines: []Line{
-				{Name: "calls", Colour: Blue, Points: [][2]float64{{10, 2}, {1000, 7}, {100000, 90}}},
-				{Name: "formula", Colour: Red, Dashed: true, Points: [][2]float64{{10, 1}, {100000, 300}}},
+		"lines": plot.Lines{
+			Title: "Growth", X: "locks", Format: chart.Number,
+			Lines: []plot.Line{
+				{Name: "calls", Colour: chart.Blue, Points: [][2]float64{{10, 2}, {1000, 7}, {100000, 90}}},
+				{Name: "formula", Colour: chart.Red, Dashed: true, Points: [][2]float64{{10, 1}, {100000, 300}}},
 			},
 		},
 	} {
@@ -67,7 +70,7 @@ func TestNumbers(t *testing.T) {
 	for v, want := range map[float64]string{
 		0: "0", 0.00025: "250 µs", 0.0013: "1.3 ms", 0.9999: "1 s", 1: "1 s", 42.4: "42 s", -0.3: "-300 ms", 12345: "12,345 s",
 	} {
-		assert.Equal(t, want, Seconds(v))
+		assert.Equal(t, want, chart.Seconds(v))
 	}
-	assert.Equal(t, "1,234,567", Number(1234567))
+	assert.Equal(t, "1,234,567", chart.Number(1234567))
 }

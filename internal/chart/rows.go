@@ -9,7 +9,7 @@ import (
 // Rows is a bar chart with one row for each measured thing.
 type Rows struct {
 	Title, Subtitle string
-	Log             bool
+	Axis            func(least, most, low, up float64) Axis
 	Format          func(float64) string // of the values
 	Rows            []Row
 }
@@ -35,31 +35,32 @@ func (r Rows) Write(w io.Writer) error {
 		texts = max(texts, utf8.RuneCountInString(row.Text))
 		least, most = min(least, row.From, row.To), max(most, row.From, row.To, row.Far)
 	}
-	x := newAxis(least, most, r.Log, letter*float64(labels)+gap, width-letter*float64(texts)-gap)
+	right := Width - Letter*float64(texts) - gap
+	x := r.Axis(least, most, Letter*float64(labels)+gap, right)
 
-	var c canvas
-	top := c.title(r.Title, r.Subtitle)
+	var c Canvas
+	top := c.Title(r.Title, r.Subtitle)
 	bottom := top + height*float64(len(r.Rows)) + 4
-	for _, v := range x.ticks() {
-		c.text(x.at(v), bottom+18, "middle", grey, r.Format(v))
+	for _, v := range x.Ticks {
+		c.Text(x.At(v), bottom+18, "middle", Grey, r.Format(v))
 	}
 	for i, row := range r.Rows {
 		middle := top + height*(float64(i)+0.5) + 2
 		if row.Colour == "" {
-			c.text(0, middle+5, "start", grey, row.Label, `font-weight="600"`)
+			c.Text(0, middle+5, "start", Grey, row.Label, `font-weight="600"`)
 			continue
 		}
-		for _, v := range x.ticks() { // the grid leaves room for headings
-			c.line(x.at(v), middle-height/2, x.at(v), middle+height/2, grey, `stroke-opacity=".35"`)
+		for _, v := range x.Ticks { // the grid leaves room for headings
+			c.Line(x.At(v), middle-height/2, x.At(v), middle+height/2, Grey, `stroke-opacity=".35"`)
 		}
-		c.text(0, middle+5, "start", grey, row.Label)
-		from, to := x.at(min(row.From, row.To)), x.at(max(row.From, row.To))
-		c.line(from, middle, max(to, from+3), middle, row.Colour, `stroke-width="15"`)
+		c.Text(0, middle+5, "start", Grey, row.Label)
+		from, to := x.At(min(row.From, row.To)), x.At(max(row.From, row.To))
+		c.Line(from, middle, max(to, from+3), middle, row.Colour, `stroke-width="15"`)
 		if row.Far > row.To {
-			to = x.at(row.Far)
-			c.line(from, middle, to, middle, row.Colour, `stroke-width="2"`)
+			to = x.At(row.Far)
+			c.Line(from, middle, to, middle, row.Colour, `stroke-width="2"`)
 		}
-		c.text(x.up+gap, middle+5, "start", grey, row.Text)
+		c.Text(right+gap, middle+5, "start", Grey, row.Text)
 	}
-	return c.write(w, r.Title, bottom+26)
+	return c.Finish(w, r.Title, bottom+26)
 }

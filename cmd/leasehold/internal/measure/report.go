@@ -72,13 +72,11 @@ func (r Report) toPaste() string {
 }
 
 func goDuration(d time.Duration) string {
-	for _, u := range []struct {
-		size time.Duration
-		name string
-	}{{time.Minute, "Minute"}, {time.Second, "Second"}} {
-		if d%u.size == 0 {
-			return fmt.Sprintf("%d * time.%s", d/u.size, u.name)
-		}
+	switch {
+	case d%time.Minute == 0:
+		return fmt.Sprintf("%d * time.Minute", d/time.Minute)
+	case d%time.Second == 0:
+		return fmt.Sprintf("%d * time.Second", d/time.Second)
 	}
 	return fmt.Sprintf("%d * time.Millisecond", d.Milliseconds())
 }
@@ -141,7 +139,7 @@ func (r Report) WriteSVG(file string) error {
 	picture := chart.Rows{
 		Title:    "How long locks take on " + display.Plain(r.Store),
 		Subtitle: "Bars: from the median to 99 %. Thin lines lead to the slowest. At the right: median, 99 %, slowest.",
-		Log:      true, Format: chart.Seconds,
+		Axis:     chart.LogAxis, Format: chart.Seconds,
 	}
 	for _, s := range r.series {
 		colour := chart.Blue
