@@ -11,6 +11,8 @@ import (
 	"strings"
 	"unicode"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/aaravsoft/leasehold/internal/humanize"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -24,7 +26,7 @@ type Config struct {
 //go:embed page.html page.css page.js icon.svg
 var files embed.FS
 
-var pageTemplate = template.Must(template.ParseFS(files, "page.html"))
+var pageTemplate = template.Must(template.New("page.html").Funcs(formats).ParseFS(files, "page.html"))
 
 // assetTypes lists the files that the page loads. The system's own table of types can be wrong, mainly on Windows.
 var assetTypes = map[string]string{
@@ -53,7 +55,8 @@ func ForStore(st store.Store, cfg Config) http.Handler {
 // reading a second, and at most two readings run at once. If the store fails or is silent for 5 seconds, the page says
 // so, with status 503. It names who is next if st is a [store.LineInspector], as all stores of this module are.
 func Handler(st store.Inspector, cfg Config) http.Handler {
-	return &handler{reader: newReader(st), title: humanize.Text(cfg.Title)}
+	r := &reader{st: st, slots: semaphore.NewWeighted(maxReadings), readings: map[string]*reading{}}
+	return &handler{reader: r, title: humanize.Text(cfg.Title)}
 }
 
 type handler struct {

@@ -1,6 +1,8 @@
 package dashboard
 
 import (
+	"html/template"
+	"slices"
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/humanize"
@@ -24,18 +26,31 @@ type page struct {
 	Failing, Paused int // numbers of jobs
 }
 
+// row is a lock on the page.
 type row struct {
-	Name, Note    string
-	Holder, Owner string
-	State         state
-	Label         string
-	Why           string // explains every state but held
-	Since         time.Time
-	Age           string
-	Next, Waited  string // empty if no process waits
-	Left          string
-	Bar, FullBar  int64 // in milliseconds
+	store.Lease              // as people should see it
+	Next         store.Lease // the place in line, or zero
+	State        state
+	Label        string
+	Why          string // explains every state but held
+	Bar, FullBar int64  // in milliseconds
 }
+
+// jobRow is a job on the page. The Outcome of a run is its class in page.css.
+type jobRow struct {
+	Now       jobs.Run   // the pause that is in force, or else the last run
+	Runs      []jobs.Run // oldest first
+	Took      string
+	Succeeded string
+}
+
+// formats are the functions of page.html.
+var formats = template.FuncMap{
+	"text": humanize.Text, "instance": humanize.Instance,
+	"age": humanize.Age, "ago": humanize.Ago, "left": humanize.Left, "stamp": stamp,
+}
+
+func stamp(t time.Time) string { return t.UTC().Format("Jan 2, 15:04:05 UTC") }
 
 // state is a row's class in page.css.
 type state string
@@ -91,17 +106,14 @@ func (p *page) fill(snap snapshot) {
 	for _, stored := range snap.leases {
 		l, label := jobs.AsShown(stored), snap.histories[stored.Name].Label(stored)
 		r := row{
-			Name: humanize.Text(l.Name), Note: humanize.Text(l.Metadata),
-			Holder: humanize.Instance(l.Owner), Owner: humanize.Text(l.Owner), State: stateOf(stored, label), Label: label,
-			Since: l.Acquired.UTC(), Age: humanize.Age(l, l.Acquired), Left: humanize.Left(l),
+			Lease: l, Next: snap.places[l.Name], State: stateOf(stored, label), Label: label,
 			Bar:     max(l.Left-time.Since(snap.at), 0).Milliseconds(), // or an earlier reading would look like a renewal
 			FullBar: max(l.Expires.Sub(l.Renewed).Milliseconds(), 1),
 		}
 		if r.Why = explanations[r.State]; label == "" || r.State == expired {
 			r.Label = string(r.State)
 		}
-		if place, ok := snap.places[l.Name]; ok && place.Owner != l.Owner { // a grant may leave its place behind
-			r.Next, r.Waited = humanize.Instance(place.Owner), humanize.Age(place, place.Acquired)
+		if r.Next.Owner != "" {
 			p.Awaited++
 		}
 		if r.State == held || r.State == expiring {
@@ -112,4 +124,24 @@ func (p *page) fill(snap snapshot) {
 		}
 		p.Rows = append(p.Rows, r)
 	}
+}
+
+func (p *page) addJob(h jobs.History) {
+	now := h.Current()
+	row := jobRow{Now: now, Runs: slices.Clone(h[:min(len(h), jobs.Kept)]), Took: now.Length(), Succeeded: "none known"}
+	slices.Reverse(row.Runs)
+	if success, ok := h.Success(); ok {
+		row.Succeeded = humanize.Ago(success.Ended())
+	}
+	switch now.Outcome {
+	case jobs.Running:
+		row.Took += " so far"
+	case jobs.Succeeded:
+	case jobs.Paused:
+		row.Took = "until " + stamp(now.Began.Add(now.Took))
+		p.Paused++
+	default:
+		p.Failing++
+	}
+	p.Jobs = append(p.Jobs, row)
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/aaravsoft/leasehold/internal/humanize"
 	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/store"
@@ -52,10 +53,6 @@ type reading struct {
 	done chan struct{} // closed when the other fields are set
 	snap snapshot
 	err  error
-}
-
-func newReader(st store.Inspector) *reader {
-	return &reader{st: st, slots: semaphore.NewWeighted(maxReadings), readings: map[string]*reading{}}
 }
 
 // read returns a recent snapshot, within readLimit even if the store ignores its context.
@@ -112,21 +109,18 @@ func (r *reader) ask(prefix string) (snap snapshot, err error) {
 			err = fmt.Errorf("the store panicked: %v", v)
 		}
 	}()
-	var names []string
 	for l, err := range r.st.List(ctx, prefix) {
 		if err != nil {
 			return snap, err
 		}
-		if snap.more = len(names) == maxRows; snap.more {
+		if snap.more = len(snap.leases) == maxRows; snap.more {
 			break
 		}
-		snap.leases, names = append(snap.leases, l), append(names, l.Name)
+		snap.leases = append(snap.leases, l)
 	}
 	snap.at = time.Now()
-	if line, ok := r.st.(store.LineInspector); ok {
-		if snap.places, err = line.NextInLine(ctx, names); err != nil {
-			return snap, err
-		}
+	if snap.places, err = humanize.NextInLine(ctx, r.st, snap.leases); err != nil {
+		return snap, err
 	}
 	err = snap.readJobs(ctx, r.st, prefix)
 	return snap, err
