@@ -110,7 +110,7 @@ var mayImport = map[string][]string{
 	"internal/testkit/situations": {"mutex", "store"},
 
 	"cmd/leasehold/internal/job":       {"mutex", "store", "cmd/leasehold/internal/display", "cmd/leasehold/internal/environ", "cmd/leasehold/internal/procgroup", "internal/call", "internal/clock", "internal/humanize", "internal/jobs"},
-	"cmd/leasehold/internal/procgroup": {},
+	"cmd/leasehold/internal/procgroup": {"cmd/leasehold/internal/environ"},
 }
 
 // forAll are the packages that every package may import.

@@ -54,7 +54,6 @@ func failf(code int, format string, args ...any) error {
 
 func usagef(format string, args ...any) error { return failf(codeUsage, format, args...) }
 
-// codeOf returns the exit code for an error.
 func codeOf(err error) int {
 	if err == nil {
 		return 0
@@ -95,11 +94,10 @@ func (a *app) brief(err error) string {
 	}
 	if wrong, ok := errors.AsType[*store.MisconfiguredError](err); ok {
 		text := wrong.Remedy
-		if said == "" && wrong.Err != nil {
-			said = wrong.Err.Error()
-		}
 		if said != "" {
 			text += " (" + said + ")"
+		} else if wrong.Err != nil {
+			text += " (" + wrong.Err.Error() + ")"
 		}
 		if hint := a.address.LoginHint(); login && hint != "" {
 			text += "; " + hint

@@ -87,7 +87,6 @@ func (a *app) printLastRuns(ctx context.Context, st store.Inspector, asJSON bool
 	return a.printf("%s", display.LastRuns(all, a.terminal().Width()))
 }
 
-// readHistory returns the history of one name.
 func readHistory(ctx context.Context, st jobs.Store, name string) (jobs.History, error) {
 	return readAsPrinted(ctx, name, func(ctx context.Context, name string) (jobs.History, error) {
 		return jobs.NewOperator(st, askLimit).Read(ctx, name)

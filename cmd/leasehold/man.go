@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra/doc"
 )
 
-// newMan returns the verb that writes manual pages from the help texts.
 func newMan() *cobra.Command {
 	return &cobra.Command{
 		Use:   "man FOLDER",

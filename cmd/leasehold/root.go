@@ -180,7 +180,6 @@ func printJSON[T, Row any](a *app, values []T, row func(T) Row) error {
 	return nil
 }
 
-// printf writes to standard output.
 func (a *app) printf(format string, args ...any) error {
 	_, err := fmt.Fprintf(a.stdout, format, args...)
 	return output(err)

@@ -20,7 +20,6 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// runOptions is what run has to do.
 type runOptions struct {
 	job.Job
 	heldCode int
@@ -111,17 +110,16 @@ func (a *app) runJob(ctx context.Context, o runOptions) error {
 	if o.Wait > 0 {
 		gaveUp = "gave up after " + display.Span(o.Wait) + ": "
 	}
-	if code, ok := errors.AsType[job.ExitError](err); ok {
+	code, exited := errors.AsType[job.ExitError](err)
+	refused, _ := errors.AsType[*procgroup.ExecError](err)
+	switch held, _ := errors.AsType[*store.HeldError](err); {
+	case exited:
 		return exitWith(int(code))
-	}
-	if refused, ok := errors.AsType[*procgroup.ExecError](err); ok {
+	case refused != nil:
 		return &exitError{refused.Code, err}
-	}
-	if held, ok := errors.AsType[*store.HeldError](err); ok {
+	case held != nil:
 		a.tellSkipped(o, gaveUp, held, err)
 		return exitWith(o.heldCode)
-	}
-	switch {
 	case errors.Is(err, job.ErrLost):
 		return exitWith(codeLost)
 	case errors.Is(err, job.ErrMaxHold):

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -123,14 +124,9 @@ func Read(ctx context.Context, st store.Inspector, name string, unwritten ...Run
 
 // ReadSlots is Read for all slots of a semaphore together. A plain job is a semaphore with one slot.
 func ReadSlots(ctx context.Context, st store.Inspector, name string) (History, error) {
-	bySlot := map[string][]Run{}
-	for row, err := range st.List(ctx, rowsFrom(name)+" ") {
-		if err != nil {
-			return nil, err
-		}
-		if r, ok := parse(row); ok && humanize.SlotNumber(name, r.Name) > 0 {
-			bySlot[r.Name] = append(bySlot[r.Name], r)
-		}
+	bySlot, _, err := list(ctx, st, rowsFrom(name)+" ", math.MaxInt, func(slot string) bool { return humanize.SlotNumber(name, slot) > 0 })
+	if err != nil {
+		return nil, err
 	}
 	var all []Run
 	for _, runs := range bySlot {
@@ -153,20 +149,9 @@ func ReadSlots(ctx context.Context, st store.Inspector, name string) (History, e
 // ReadAll returns the histories of the first jobs whose names start with prefix, in the order of their names. more says
 // that there are more than most. A name that has never run counts as a job only while it is paused.
 func ReadAll(ctx context.Context, st store.Inspector, prefix string, most int) (all []History, more bool, _ error) {
-	byName := map[string][]Run{}
-	for row, err := range st.List(ctx, rowsFrom(prefix)) {
-		if err != nil {
-			return nil, false, err
-		}
-		if !strings.HasPrefix(row.Name, store.Records) {
-			break // this store does not know records
-		}
-		if r, ok := parse(row); ok && strings.HasPrefix(r.Name, prefix) {
-			if more = byName[r.Name] == nil && len(byName) == most; more {
-				break
-			}
-			byName[r.Name] = append(byName[r.Name], r)
-		}
+	byName, more, err := list(ctx, st, rowsFrom(prefix), most, func(name string) bool { return strings.HasPrefix(name, prefix) })
+	if err != nil {
+		return nil, false, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		h, err := settle(ctx, st, byName[name])
@@ -181,16 +166,30 @@ func ReadAll(ctx context.Context, st store.Inspector, prefix string, most int) (
 }
 
 // recordsOf returns all records of a job, in any order.
-func recordsOf(ctx context.Context, st store.Inspector, name string) (runs []Run, _ error) {
-	for row, err := range st.List(ctx, rowsOf(name)) {
+func recordsOf(ctx context.Context, st store.Inspector, name string) ([]Run, error) {
+	byName, _, err := list(ctx, st, rowsOf(name), 1, func(job string) bool { return job == name })
+	return byName[name], err
+}
+
+// list returns the records below a prefix of rows, for the first jobs that are wanted. more says that there are more
+// than most.
+func list(ctx context.Context, st store.Inspector, prefix string, most int, wanted func(job string) bool) (_ map[string][]Run, more bool, _ error) {
+	byName := map[string][]Run{}
+	for row, err := range st.List(ctx, prefix) {
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
-		if r, ok := parse(row); ok && r.Name == name {
-			runs = append(runs, r)
+		if !strings.HasPrefix(row.Name, store.Records) {
+			break // this store does not know records
+		}
+		if r, ok := parse(row); ok && wanted(r.Name) {
+			if more = byName[r.Name] == nil && len(byName) == most; more {
+				break
+			}
+			byName[r.Name] = append(byName[r.Name], r)
 		}
 	}
-	return runs, nil
+	return byName, more, nil
 }
 
 // settle turns the records of a job into its history. It finds out which of those without an end are still running,
@@ -251,11 +250,11 @@ func tidy(ctx context.Context, st Store, name string, keep time.Duration) error 
 		return err
 	}
 	kept, old := split(runs)
-	claims := func(runs []Run) (list []store.Claim) {
+	claims := func(runs []Run) (batch []store.Claim) {
 		for _, r := range runs[:min(len(runs), store.MaxBatch)] {
-			list = append(list, store.Claim{Name: r.row.Name, Owner: r.Owner, TTL: keep, Record: true})
+			batch = append(batch, store.Claim{Name: r.row.Name, Owner: r.Owner, TTL: keep, Record: true})
 		}
-		return list
+		return batch
 	}
 	if len(old) > 0 {
 		_, err = st.Release(ctx, claims(old))

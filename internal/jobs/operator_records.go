@@ -11,8 +11,6 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// This file has the records that an [Operator] writes itself, while its caller waits.
-
 // RecordByHand adds a run that has ended to the history of a job, and reports whether there is such a job. The run has
 // held the job's lock without being scheduled. began is by this machine's clock.
 func (o *Operator) RecordByHand(ctx context.Context, job string, run Run, began time.Time) (isJob bool, _ error) {

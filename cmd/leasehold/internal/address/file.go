@@ -39,7 +39,6 @@ func (s *Settings) openFile() (Store, error) {
 	return sqlite.Open(path)
 }
 
-// path returns the path of the SQLite file.
 func (s *Settings) path() (string, error) {
 	for _, name := range []string{"schema", "table", "password-file", "replica"} {
 		if s.flags.Changed(name) {

@@ -19,7 +19,6 @@ func widthOf(text string) int {
 	return uniseg.StringWidth(text)
 }
 
-// cutEnds applies cutEnd to a column.
 func cutEnds(texts []string, width int) {
 	for i, text := range texts {
 		texts[i] = cutEnd(text, width)

@@ -78,7 +78,6 @@ func Fit(rows [][]string, width int) string {
 	return Align(broken)
 }
 
-// lines returns the rows, aligned.
 func (t *table) lines() []string {
 	lines, texts := make([]string, len(t.rows)), make([]string, len(t.rows))
 	for x, width := range t.widths() {

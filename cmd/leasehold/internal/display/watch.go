@@ -53,7 +53,6 @@ type watch struct {
 	changes []Change
 }
 
-// look takes a new answer of the store.
 func (w *watch) look(r reading, now time.Time) {
 	if w.err = r.err; r.err != nil {
 		return

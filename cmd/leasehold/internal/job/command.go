@@ -10,6 +10,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/mutex"
 )
 
@@ -85,7 +86,7 @@ func (c *command) attend() error {
 				return c.verdict(e.Err)
 			}
 		case sig := <-c.signals:
-			c.signal(asSignal(sig))
+			c.signal(sig.(syscall.Signal))
 		case <-ended:
 			ended = nil
 			c.lose(c.guard.Err())
@@ -134,9 +135,10 @@ func (c *command) due(left time.Duration) bool {
 	return left <= 0
 }
 
-// leads returns how long before the end of trust the command gets SIGTERM and SIGKILL.
+// leads returns how long before the end of trust the command gets SIGTERM and SIGKILL. That is at most half of the time in
+// which renewals can fail. The first half is for retries.
 func (r *runner) leads() (term, kill time.Duration) {
-	most := warning(r.TTL)
+	most := (r.TTL - clock.DefaultMargin(r.TTL) - clock.DefaultRenew(r.TTL)) / 2
 	kill = min(most/4, maxKillLead)
 	return min(r.Grace+kill, most), kill
 }
@@ -211,7 +213,6 @@ func (c *command) kill(why string) {
 	}
 }
 
-// signal handles a signal that the tool has received.
 func (c *command) signal(sig syscall.Signal) {
 	if c.jobControl(sig) {
 		return

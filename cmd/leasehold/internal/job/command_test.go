@@ -162,9 +162,10 @@ func TestWarning(t *testing.T) {
 	})
 	t.Run("TERM comes after a failed renewal, not after a late one", func(t *testing.T) {
 		for _, ttl := range []time.Duration{200 * time.Millisecond, time.Second, 10 * time.Second, 30 * time.Second, 24 * time.Hour} {
-			assert.Positive(t, warning(ttl))
+			term, _ := (&runner{Job: Job{TTL: ttl, Grace: ttl}}).leads()
+			assert.Positive(t, term)
 			// Renewals come at most 1.1 R apart.
-			assert.Less(t, warning(ttl), ttl-clock.DefaultMargin(ttl)-clock.DefaultRenew(ttl)*11/10, "%v", ttl)
+			assert.Less(t, term, ttl-clock.DefaultMargin(ttl)-clock.DefaultRenew(ttl)*11/10, "%v", ttl)
 		}
 	})
 }

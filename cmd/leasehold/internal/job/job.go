@@ -42,7 +42,7 @@ type Tool struct {
 	Notices *display.Notices
 	Explain func(error) string // an error of the store, for people
 
-	// Blocker replaces the error of a wait if a session of the server blocks the name. It may take seconds, or be nil.
+	// Blocker replaces the error of a wait if a session of the server blocks the name. It may take seconds.
 	Blocker func(ctx context.Context, st store.Store, name string, err error) error
 }
 

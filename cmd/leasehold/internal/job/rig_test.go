@@ -47,6 +47,7 @@ func withRig(t *testing.T, name string, test func(*testing.T, *rig)) {
 				Environ: func() []string { return nil },
 				Notices: display.NewNotices(&r.said),
 				Explain: error.Error,
+				Blocker: func(_ context.Context, _ store.Store, _ string, err error) error { return err },
 			})
 			r.startGroup = func() (group, error) { return &r.group, nil }
 			test(t, r)

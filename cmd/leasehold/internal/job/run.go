@@ -18,7 +18,7 @@ import (
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/environ"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
-	"github.com/aaravsoft/leasehold/internal/clock"
+	"github.com/aaravsoft/leasehold/internal/humanize"
 	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
@@ -28,20 +28,6 @@ const (
 	closeLimit = 2 * time.Second        // for the clean-up at the end; a row that is left blocks the lock until it expires
 	lostLimit  = 100 * time.Millisecond // the same after a loss, so that the tool exits soon
 )
-
-// Variables in the command's environment.
-const (
-	nameVar  = "LEASEHOLD_NAME"
-	slotVar  = "LEASEHOLD_SLOT"
-	ownerVar = "LEASEHOLD_OWNER"
-	tokenVar = "LEASEHOLD_TOKEN"
-)
-
-// warning returns how long before the end of trust the command gets SIGTERM, at most. It is half of the time in which
-// renewals can fail. The first half is for retries.
-func warning(ttl time.Duration) time.Duration {
-	return (ttl - clock.DefaultMargin(ttl) - clock.DefaultRenew(ttl)) / 2
-}
 
 // runner is one run of a job.
 type runner struct {
@@ -175,7 +161,7 @@ func (c *command) execute() (err error) {
 		return fmt.Errorf("%w %s: %w", ErrStart, c.Command[0], err)
 	}
 	c.shareTerminal() // before the command runs, because ^Z must stop the command too
-	defer c.terminal.close()
+	defer c.terminal.takeBack()
 	err = c.group.Exec(c.Command, c.environment())
 	if _, refused := errors.AsType[*procgroup.ExecError](err); refused {
 		return fmt.Errorf("%w %w", ErrStart, err)
@@ -223,14 +209,13 @@ func (c *command) release(outcome error) error {
 	return outcome
 }
 
-// environment returns the command's environment.
 func (c *command) environment() []string {
 	env := environ.List(c.Environ())
 	if c.Slots > 0 {
-		env = env.With(slotVar, strconv.Itoa(c.slot(c.guard.Name())))
+		env = env.With("LEASEHOLD_SLOT", strconv.Itoa(humanize.SlotNumber(c.Name, c.guard.Name())))
 	}
-	return env.With(nameVar, c.Name).
-		With(ownerVar, c.guard.Owner()).
-		With(tokenVar, strconv.FormatUint(c.guard.Token(), 10)).
+	return env.With("LEASEHOLD_NAME", c.Name).
+		With("LEASEHOLD_OWNER", c.guard.Owner()).
+		With("LEASEHOLD_TOKEN", strconv.FormatUint(c.guard.Token(), 10)).
 		With(heldVar, strings.Join(append(slices.Clone(c.enclosing), c.guard.Owner()), "\n"))
 }

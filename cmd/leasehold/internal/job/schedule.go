@@ -16,8 +16,6 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// This file has what a scheduled job adds to a run.
-
 // scheduleOptions returns the options of the lock for the minimum hold and the history.
 func (j Job) scheduleOptions() (opts []mutex.Option) {
 	if j.MinHold > 0 {

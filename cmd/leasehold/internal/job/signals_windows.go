@@ -31,7 +31,6 @@ func (c *command) ask(sig syscall.Signal) {
 type terminal struct{}
 
 func (terminal) takeBack() {}
-func (terminal) close()    {}
 
 func (*command) shareTerminal()                 {}
 func (*command) checkTerminal()                 {}

@@ -3,6 +3,7 @@
 package job
 
 import (
+	"cmp"
 	"errors"
 	"syscall"
 	"time"
@@ -19,37 +20,24 @@ const stopAfter = 100 * time.Millisecond
 // read from the terminal or to change its settings, it is the command's.
 type terminal struct {
 	group  *procgroup.Group
-	device *procgroup.Terminal // opened when first needed
-	given  bool                // the command's group is in the foreground
+	wanted bool // the command has asked for the foreground
+	given  bool // and has got it
 
-	stopping      bool // ^Z was forwarded, so the tool stops too when the command has stopped
-	stoppingSince time.Time
+	stopping time.Time // when ^Z was forwarded: the tool stops too when the command has stopped
 }
 
 // give moves the command to the foreground if the tool is in the foreground.
-func (t *terminal) give() (err error) {
-	if t.device == nil {
-		if t.device, err = procgroup.OpenTerminal(); err != nil {
-			return err
-		}
-	}
-	err = t.device.Give(t.group)
-	t.given = err == nil
+func (t *terminal) give() error {
+	err := t.group.GiveTerminal()
+	t.wanted, t.given = true, err == nil
 	return err
 }
 
 // takeBack moves the tool to the foreground if the command is in the foreground. Then a script that runs the tool can
 // read.
 func (t *terminal) takeBack() {
-	if t.device != nil {
-		_ = t.device.TakeBack(t.group) // without a terminal there is nothing to do
-	}
-}
-
-func (t *terminal) close() {
-	t.takeBack()
-	if t.device != nil {
-		_ = t.device.Close()
+	if t.wanted {
+		t.group.TakeTerminal()
 	}
 }
 
@@ -66,9 +54,7 @@ func (c *command) jobControl(sig syscall.Signal) bool {
 	switch sig {
 	case unix.SIGTSTP:
 		_ = c.group.Signal(sig)
-		if !c.terminal.stopping {
-			c.terminal.stopping, c.terminal.stoppingSince = true, time.Now()
-		}
+		c.terminal.stopping = cmp.Or(c.terminal.stopping, time.Now())
 	case unix.SIGCONT:
 		c.resume()
 	default:
@@ -79,45 +65,37 @@ func (c *command) jobControl(sig syscall.Signal) bool {
 
 // checkTerminal stops the tool after a ^Z that has not stopped the command.
 func (c *command) checkTerminal() {
-	if c.terminal.stopping && c.due(stopAfter-time.Since(c.terminal.stoppingSince)) {
-		c.stopSelf()
+	if !c.terminal.stopping.IsZero() && c.due(stopAfter-time.Since(c.terminal.stopping)) {
+		c.suspend(procgroup.Suspend)
 		c.next = time.Millisecond // much time may have passed
 	}
 }
 
-// stopped handles a stop of the command.
 func (c *command) stopped(sig syscall.Signal) {
+	stopJob := func() { _ = procgroup.StopJob(sig) } // as the terminal does with a job in the foreground
 	switch {
-	case c.terminal.stopping:
-		c.stopSelf()
+	case !c.terminal.stopping.IsZero():
+		c.suspend(procgroup.Suspend)
 	case sig == unix.SIGTTIN, sig == unix.SIGTTOU:
 		// The command needs the terminal, but is in the background.
 		switch err := c.terminal.give(); {
 		case err == nil:
 			_ = c.group.Signal(unix.SIGCONT)
 		case errors.Is(err, procgroup.ErrBackground):
-			c.stopJob(sig) // so is the whole job: wait for fg
+			c.suspend(stopJob) // so is the whole job: wait for fg
 		default: // there is no terminal, or the command has ended since this report: no fg would come
 		}
 	case sig == unix.SIGTSTP && c.terminal.given:
-		c.stopJob(sig) // ^Z has reached only the command
+		c.suspend(stopJob) // ^Z has reached only the command
 	}
 	// After any other stop, the sender of the signal has to continue the command.
 }
 
-// stopSelf stops the tool after ^Z until the shell continues it.
-func (c *command) stopSelf() {
-	c.terminal.stopping = false
+// suspend stops the tool until the shell continues it.
+func (c *command) suspend(stop func()) {
+	c.terminal.stopping = time.Time{}
 	c.terminal.takeBack()
-	procgroup.Suspend()
-	c.shareTerminal()
-	c.resume()
-}
-
-// stopJob stops the tool's whole process group, as the terminal does with a job in the foreground.
-func (c *command) stopJob(sig syscall.Signal) {
-	c.terminal.takeBack()
-	_ = procgroup.StopJob(sig)
+	stop()
 	c.shareTerminal()
 	c.resume()
 }

@@ -7,13 +7,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
+	"github.com/aaravsoft/leasehold/internal/humanize"
 	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
@@ -25,7 +25,6 @@ const (
 	minOpenLimit = time.Second // for one such attempt, however short the wait is
 )
 
-// waitState is what is known about the wait for the lock.
 type waitState struct {
 	since    time.Time
 	reopened bool // the store could not be opened at once
@@ -78,7 +77,10 @@ func (r *runner) openOnce(ctx context.Context) (err error) {
 func (r *runner) acquire() (guard *mutex.Guard, err error) {
 	err = r.untilSignal(func(ctx context.Context) (err error) {
 		guard, err = r.lock(ctx)
-		return r.withBlocker(ctx, err)
+		if ctx.Err() != nil {
+			return err
+		}
+		return r.Blocker(ctx, r.store, r.Name, err)
 	})
 	r.waiting.granted = guard != nil
 	switch {
@@ -97,7 +99,7 @@ func (r *runner) acquire() (guard *mutex.Guard, err error) {
 
 // lock takes the lock. ctx limits only the wait.
 func (r *runner) lock(ctx context.Context) (*mutex.Guard, error) {
-	opts := []mutex.Option{mutex.WithMetadata(r.Metadata), mutex.WithParent(context.Background())}
+	opts := append(r.scheduleOptions(), mutex.WithMetadata(r.Metadata), mutex.WithParent(context.Background()))
 	switch {
 	case r.Scheduled && !r.waiting.reopened: // the library waits for the store
 	case r.Scheduled: // open has used up a part of that wait, so one attempt must do with the rest
@@ -110,11 +112,31 @@ func (r *runner) lock(ctx context.Context) (*mutex.Guard, error) {
 	case r.Wait > 0:
 		opts = append(opts, mutex.WithWait(max(r.waitLeft(), 1)))
 	}
-	opts = append(opts, r.scheduleOptions()...)
-	if r.Slots > 0 {
-		return r.lockSlot(ctx, opts)
+	if r.Slots == 0 {
+		return r.client.Lock(ctx, r.Name, opts...)
 	}
-	return r.client.Lock(ctx, r.Name, opts...)
+	nested := r.enclosingSlots(ctx)
+	if nested == r.Slots {
+		return nil, ErrNested
+	}
+	r.waiting.nested.Store(nested > 0)
+	return r.client.Counted(r.Name, r.Slots).Lock(ctx, opts...)
+}
+
+// enclosingSlots counts the slots that enclosing runs hold, as far as the store answers.
+func (r *runner) enclosingSlots(ctx context.Context) (n int) {
+	st, ok := store.As[store.Inspector](r.store)
+	if !ok || len(r.enclosing) == 0 {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	for row := range st.List(ctx, r.Name) {
+		if slot := humanize.SlotNumber(r.Name, row.Name); slot > 0 && slot <= r.Slots && slices.Contains(r.enclosing, row.Owner) {
+			n++
+		}
+	}
+	return n
 }
 
 // untilSignal calls wait with a context that a fatal signal ends. After such a signal it returns the signal's exit code,
@@ -138,7 +160,7 @@ func (r *runner) untilSignal(wait func(context.Context) error) error {
 			return err
 		case sig := <-r.signals:
 			if fatal(sig) && ended == 0 {
-				ended = asSignal(sig)
+				ended = sig.(syscall.Signal)
 				cancel(nil)
 			}
 		case <-repeat.C:
@@ -181,15 +203,8 @@ func (r *runner) tellWaiting(err error) {
 	case ok:
 		r.Notices.Tell("waiting: %s", r.RefusedBy(held))
 	default:
-		r.Notices.Tell("waiting for %s: %s", display.Quote(r.Name), r.Explain(r.withBlocker(context.Background(), err)))
+		r.Notices.Tell("waiting for %s: %s", display.Quote(r.Name), r.Explain(r.Blocker(context.Background(), r.store, r.Name, err)))
 	}
-}
-
-func (r *runner) withBlocker(ctx context.Context, err error) error {
-	if r.Blocker == nil || ctx.Err() != nil {
-		return err
-	}
-	return r.Blocker(ctx, r.store, r.Name, err)
 }
 
 // isNested reports whether an enclosing run holds the lock. Waiting for it would never end.
@@ -204,15 +219,10 @@ func (r *runner) pendingSignal() syscall.Signal {
 		select {
 		case sig := <-r.signals:
 			if fatal(sig) {
-				return asSignal(sig)
+				return sig.(syscall.Signal)
 			}
 		default:
 			return 0
 		}
 	}
-}
-
-func asSignal(sig os.Signal) syscall.Signal {
-	s, _ := sig.(syscall.Signal)
-	return s
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
+	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/mutex/tune"
 	"github.com/aaravsoft/leasehold/store"
@@ -22,10 +23,8 @@ import (
 
 // Measurement has the times that a store needs.
 type Measurement struct {
-	st       store.Store
-	tell     func(format string, args ...any) // progress
-	duration time.Duration                    // of the whole measurement
-	prefix   string                           // of all names
+	st     jobs.Store
+	prefix string // of all names
 
 	mu     sync.Mutex
 	series []*series
@@ -44,10 +43,10 @@ func (s *series) part(p float64) time.Duration {
 }
 
 const (
+	instance      = "leasehold-bench"
 	benchTTL      = 10 * time.Second // rows of a killed process expire after this time
 	benchCallers  = 8
-	benchHandlers = 256 // enough to share statements, as the handlers of a busy service do
-	phases        = 5
+	benchHandlers = 256                    // enough to share statements, as the handlers of a busy service do
 	passedFor     = 100 * time.Millisecond // how long the lock is held before it is handed over
 	contendedFor  = 10 * time.Millisecond
 )
@@ -65,38 +64,31 @@ func (m *Measurement) add(name, about string, took time.Duration) {
 
 // Run measures a store for a time, with names that no other program uses, and tells its progress. It removes its rows,
 // even if ctx has ended.
-func Run(ctx context.Context, st store.Store, duration time.Duration, tell func(format string, args ...any)) (*Measurement, error) {
-	m := &Measurement{st: st, tell: tell, duration: duration}
-	return m, m.run(ctx)
-}
-
-func (m *Measurement) run(ctx context.Context) error {
-	m.prefix = store.NewOwner("leasehold-bench") + "/"
+func Run(ctx context.Context, st jobs.Store, duration time.Duration, tell func(format string, args ...any)) (_ *Measurement, err error) {
+	m := &Measurement{st: st, prefix: store.NewOwner(instance) + "/"}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	late := make(chan *series)
-	go func() { late <- m.timers(ctx) }()
-	var err error
-	for _, phase := range [phases]struct {
+	go func() { late <- timers(ctx) }()
+	phases := []struct {
 		what string
 		do   func(ctx context.Context) error
 	}{
-		{"single calls", m.alone},
+		{"single calls", func(ctx context.Context) error { return m.cycles(ctx, "alone", m.add) }},
 		{fmt.Sprintf("%d callers, each with its own locks", benchCallers), m.together},
 		{fmt.Sprintf("%d callers, who share statements", benchHandlers), m.throughput},
-		{"handing a lock over between two clients", m.handOver},
-		{fmt.Sprintf("a lock that %d clients want at once", benchCallers), m.contention},
-	} {
-		if ctx.Err() != nil {
+		{"handing a lock over between two clients", m.withClients(2, m.handOver)},
+		{fmt.Sprintf("a lock that %d clients want at once", benchCallers), m.withClients(benchCallers, m.contention)},
+	}
+	each := duration / time.Duration(len(phases))
+	for _, phase := range phases {
+		if err != nil || ctx.Err() != nil {
 			break
 		}
-		m.tell("measuring %s (%s)", phase.what, display.Span(m.duration/phases))
-		limited, cancel := context.WithTimeout(ctx, m.duration/phases)
+		tell("measuring %s (%s)", phase.what, display.Span(each))
+		limited, cancel := context.WithTimeout(ctx, each)
 		err = phase.do(limited)
 		cancel()
-		if err != nil {
-			break
-		}
 	}
 	cancel()
 	if len(m.series) > 0 { // otherwise not even the first call, which takes no lock, was successful
@@ -106,11 +98,11 @@ func (m *Measurement) run(ctx context.Context) error {
 	for _, s := range m.series {
 		slices.Sort(s.took)
 	}
-	return err
+	return m, err
 }
 
 // timers measures how late timers fire during the whole measurement.
-func (m *Measurement) timers(ctx context.Context) *series {
+func timers(ctx context.Context) *series {
 	s := &series{name: "timer", about: "how late a timer of this process fires"}
 	const pause = 10 * time.Millisecond
 	for ctx.Err() == nil {
@@ -119,10 +111,6 @@ func (m *Measurement) timers(ctx context.Context) *series {
 		s.took = append(s.took, max(0, time.Since(began)-pause))
 	}
 	return s
-}
-
-func (m *Measurement) alone(ctx context.Context) error {
-	return m.cycles(ctx, "alone", func(name, about string, took time.Duration) { m.add(name, about, took) })
 }
 
 // cycles acquires, renews and releases one lease after another.
@@ -140,7 +128,7 @@ func (m *Measurement) cycles(ctx context.Context, name string, add func(name, ab
 	c := store.Claim{Name: m.prefix + name, TTL: benchTTL}
 	live := context.WithoutCancel(ctx) // so that each row is released
 	for ctx.Err() == nil {
-		c.Owner = store.NewOwner("leasehold-bench")
+		c.Owner = store.NewOwner(instance)
 		missing := store.Claim{Name: m.prefix + "missing", Owner: c.Owner}
 		for _, call := range []func() error{
 			timed("round trip", "a request that changes nothing", func() error {
@@ -169,10 +157,7 @@ func (m *Measurement) confirm(ctx context.Context, c store.Claim, add func(name,
 		return nil
 	}
 	results, err := m.st.Renew(context.WithoutCancel(ctx), []store.Claim{c})
-	if err == nil {
-		err = results[0].Err
-	}
-	if err != nil {
+	if err := one(results, err); err != nil {
 		return err
 	}
 	lease, began := results[0].Lease, time.Now()
@@ -204,7 +189,7 @@ func (m *Measurement) throughput(ctx context.Context) error {
 	began, live := time.Now(), context.WithoutCancel(ctx) // so that each row is released
 	err := atOnce(benchHandlers, func(i int) error {
 		for {
-			c := store.Claim{Name: fmt.Sprint(m.prefix, "handler/", i), Owner: store.NewOwner("leasehold-bench"), TTL: benchTTL}
+			c := store.Claim{Name: fmt.Sprint(m.prefix, "handler/", i), Owner: store.NewOwner(instance), TTL: benchTTL}
 			if _, err := m.st.Acquire(live, c); err != nil {
 				return err
 			}
@@ -235,14 +220,22 @@ func atOnce(n int, f func(i int) error) error {
 	return all.Wait()
 }
 
-// client returns a new client. For the store, each client looks like a separate process.
-func (m *Measurement) client() (locks *mutex.Client, closeClient func(), err error) {
-	locks, err = mutex.New(m.st, mutex.Config{TTL: benchTTL, Instance: fmt.Sprint("leasehold-bench:", os.Getpid())})
-	return locks, func() {
-		ctx, cancel := context.WithTimeout(context.Background(), benchTTL)
-		defer cancel()
-		_ = locks.Close(ctx)
-	}, err
+// withClients returns a phase that has n new clients. For the store, each looks like a separate process.
+func (m *Measurement) withClients(n int, phase func(context.Context, []*mutex.Client) error) func(context.Context) error {
+	return func(ctx context.Context) (err error) {
+		clients := make([]*mutex.Client, n)
+		for i := range clients {
+			if clients[i], err = mutex.New(m.st, mutex.Config{TTL: benchTTL, Instance: fmt.Sprint(instance, ":", os.Getpid())}); err != nil {
+				return err
+			}
+			defer func() {
+				ctx, cancel := context.WithTimeout(context.Background(), benchTTL)
+				defer cancel()
+				_ = clients[i].Close(ctx)
+			}()
+		}
+		return phase(ctx, clients)
+	}
 }
 
 // turn is a lock that was granted, or an error.
@@ -259,16 +252,7 @@ func (m *Measurement) lock(ctx context.Context, client *mutex.Client, name strin
 }
 
 // handOver passes a lock back and forth between two clients.
-func (m *Measurement) handOver(ctx context.Context) error {
-	var clients [2]*mutex.Client
-	for i := range clients {
-		client, closeClient, err := m.client()
-		if err != nil {
-			return err
-		}
-		defer closeClient()
-		clients[i] = client
-	}
+func (m *Measurement) handOver(ctx context.Context, clients []*mutex.Client) error {
 	holder := m.lock(ctx, clients[0], "hand-over")
 	for i := 1; holder.err == nil && ctx.Err() == nil; i++ {
 		next := make(chan turn, 1)
@@ -291,16 +275,11 @@ func (m *Measurement) handOver(ctx context.Context) error {
 }
 
 // contention lets several clients compete for one lock.
-func (m *Measurement) contention(ctx context.Context) error {
-	return atOnce(benchCallers, func(int) error {
-		locks, closeClient, err := m.client()
-		if err != nil {
-			return err
-		}
-		defer closeClient()
+func (m *Measurement) contention(ctx context.Context, clients []*mutex.Client) error {
+	return atOnce(len(clients), func(i int) error {
 		for ctx.Err() == nil {
 			asked := time.Now()
-			got := m.lock(ctx, locks, "contention")
+			got := m.lock(ctx, clients[i], "contention")
 			if got.err != nil {
 				return got.err
 			}
@@ -316,13 +295,9 @@ func (m *Measurement) contention(ctx context.Context) error {
 
 // cleanUp deletes rows that interrupted calls may have left.
 func (m *Measurement) cleanUp() error {
-	inspector, ok := store.As[store.Inspector](m.st)
-	if !ok {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), benchTTL)
 	defer cancel()
-	for l, err := range inspector.List(ctx, m.prefix) {
+	for l, err := range m.st.List(ctx, m.prefix) {
 		if err == nil {
 			_, err = m.st.Release(ctx, []store.Claim{{Name: l.Name, Owner: l.Owner}})
 		}

@@ -36,8 +36,8 @@ func (s lateStore) Acquire(ctx context.Context, c store.Claim) (store.Lease, err
 func TestBenchAbandonsNoCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := memory.New()
-		m := &Measurement{st: lateStore{st}, tell: t.Logf, duration: 4010 * time.Millisecond}
-		require.NoError(t, m.run(t.Context()))
+		m, err := Run(t.Context(), lateStore{st}, 4010*time.Millisecond, t.Logf)
+		require.NoError(t, err)
 		assert.InDelta(t, benchHandlers*50, m.locks, 1, "each caller gets a lock in 20 ms")
 		time.Sleep(time.Second) // until late calls are executed
 		for l := range st.List(t.Context(), "") {

@@ -14,6 +14,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/environ"
 )
 
 // command has the arguments of execve.
@@ -42,7 +44,11 @@ func findCommand(argv, env []string) (command, error) {
 
 // search returns the first executable file of that name in the PATH, or else the first that exists, or "".
 func search(name string, env []string) (found string) {
-	for _, dir := range filepath.SplitList(searchPath(env)) {
+	folders, set := environ.List(env).Lookup("PATH")
+	if !set {
+		folders = "/bin:/usr/bin"
+	}
+	for _, dir := range filepath.SplitList(folders) {
 		path := filepath.Join(dir, name) // "" is the current folder
 		// Access asks the kernel. Faccessat with AT_EACCESS guesses before Linux 5.8, and ignores access control lists.
 		if unix.Access(path, unix.X_OK) == nil && !isFolder(path) {
@@ -53,15 +59,6 @@ func search(name string, env []string) (found string) {
 		}
 	}
 	return found
-}
-
-func searchPath(env []string) string {
-	for _, variable := range env {
-		if path, ok := strings.CutPrefix(variable, "PATH="); ok {
-			return path
-		}
-	}
-	return "/bin:/usr/bin"
 }
 
 // exists is also true if this user may not find out.

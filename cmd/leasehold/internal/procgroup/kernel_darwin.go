@@ -30,7 +30,6 @@ func adoptOrphans() error { return nil }
 
 func reapOrphans(int) {}
 
-// readProcesses reads the process table.
 func readProcesses() ([]process, error) {
 	all, err := unix.SysctlKinfoProcSlice("kern.proc.all")
 	table := make([]process, len(all))

@@ -86,7 +86,6 @@ func reapOrphans(supervisor int) {
 	}
 }
 
-// readProcesses reads the process table.
 func readProcesses() ([]process, error) {
 	if self, err := os.Readlink("/proc/self"); err != nil || self != strconv.Itoa(unix.Getpid()) {
 		return nil, errors.New("/proc shows another pid namespace")

@@ -24,7 +24,6 @@ const (
 func stoppedAtTheTerminal(t *testing.T, script string, by unix.Signal) *tool {
 	t.Helper()
 	tl := startToolInTerminal(t, nil)
-	tl.do(order{Do: "terminal"})
 	tl.start()
 	tl.do(order{Do: "exec", Argv: []string{"sh", "-c", script}})
 	assert.Equal(t, by, tl.event(procgroup.Stopped).Signal)
@@ -108,7 +107,6 @@ func TestTerminal(t *testing.T) {
 
 	t.Run("a group that is gone does not get the terminal", func(t *testing.T) {
 		tl := startToolInTerminal(t, nil)
-		tl.do(order{Do: "terminal"})
 		tl.start()
 		tl.do(order{Do: "close"})
 		assert.NotEmpty(t, tl.try(order{Do: "give"}).Err)
@@ -116,7 +114,9 @@ func TestTerminal(t *testing.T) {
 
 	t.Run("a process without a terminal", func(t *testing.T) {
 		tl := startTool(t, func(cmd *exec.Cmd) { cmd.SysProcAttr = &unix.SysProcAttr{Setsid: true} })
-		assert.NotEmpty(t, tl.try(order{Do: "terminal"}).Err)
+		tl.start()
+		tl.do(order{Do: "exec", Argv: []string{"sleep", "600"}})
+		assert.Contains(t, tl.try(order{Do: "give"}).Err, "/dev/tty")
 	})
 }
 
@@ -132,7 +132,6 @@ func startUnderShell(t *testing.T) *tool {
 		cmd.Path, cmd.Err = exec.LookPath("bash")
 		cmd.Args = []string{"bash", "-m", "-c", script}
 	})
-	tl.do(order{Do: "terminal"})
 	tl.below()
 	return tl
 }

@@ -13,76 +13,43 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Terminal is the controlling terminal of this process. One process group is in its foreground: only that can read from
-// it, and it gets the signals of its keys.
-type Terminal struct{ tty *os.File }
-
-// OpenTerminal opens the controlling terminal. It returns an error if there is none.
-func OpenTerminal() (*Terminal, error) {
-	tty, err := os.OpenFile("/dev/tty", os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		return nil, err
-	}
-	return &Terminal{tty}, nil
-}
-
-// Close closes the file. The terminal stays the controlling one.
-func (t *Terminal) Close() error { return t.tty.Close() }
-
-// ErrBackground says that another job is in the terminal's foreground.
+// ErrBackground says that another job is in the foreground of the controlling terminal. Only the process group in the
+// foreground can read from the terminal, and it gets the signals of the keys.
 var ErrBackground = errors.New("the job is in the background")
 
-// Give moves the command's process group to the foreground, or returns [ErrBackground]. The caller sends SIGCONT
-// afterwards.
-func (t *Terminal) Give(g *Group) error {
+// GiveTerminal moves the command's process group to the foreground. It fails if there is no terminal, or with
+// [ErrBackground]. The caller sends SIGCONT afterwards.
+func (g *Group) GiveTerminal() error {
 	return g.unlessGone(func() error {
 		pgid, err := unix.Getpgid(int(g.tree.command.Load()))
 		if err != nil {
 			return err
 		}
 		// The command may be there already: the report of its stop can arrive after it was continued.
-		if front, err := t.front(); err != nil || front != pgid && front != unix.Getpgrp() {
-			return cmp.Or(err, ErrBackground)
-		}
-		return t.put(pgid)
+		return toForeground(pgid, func(front int) bool { return front == pgid || front == unix.Getpgrp() })
 	})
 }
 
-// TakeBack moves this process's group to the foreground if the command's is there, or one that has ended.
-func (t *Terminal) TakeBack(g *Group) error {
-	front, err := t.front()
+// TakeTerminal moves this process's group to the foreground if the command's is there, or one that has ended.
+func (g *Group) TakeTerminal() {
+	_ = toForeground(unix.Getpgrp(), func(front int) bool {
+		return front == g.tree.supervisor || front == int(g.tree.command.Load()) || unix.Kill(-front, 0) == unix.ESRCH
+	})
+}
+
+// toForeground moves a process group to the foreground, if it may replace the one that is there.
+func toForeground(pgid int, replaces func(front int) bool) error {
+	tty, err := os.OpenFile("/dev/tty", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		return err
 	}
-	if front == g.tree.supervisor || front == int(g.tree.command.Load()) || unix.Kill(-front, 0) == unix.ESRCH {
-		return t.put(unix.Getpgrp())
+	defer tty.Close()
+	fd := int(tty.Fd())
+	if front, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP); err != nil || !replaces(front) {
+		return cmp.Or(err, ErrBackground)
 	}
-	return nil
-}
-
-func (t *Terminal) front() (pgid int, err error) {
-	return t.control(func(fd int) (int, error) { return unix.IoctlGetInt(fd, unix.TIOCGPGRP) })
-}
-
-func (t *Terminal) put(pgid int) error {
 	// In the background, this call would stop the process with SIGTTOU.
-	return withoutTTOU(func() error {
-		_, err := t.control(func(fd int) (int, error) {
-			return 0, unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, pgid)
-		})
-		return err
-	})
-}
-
-func (t *Terminal) control(f func(fd int) (int, error)) (n int, err error) {
-	raw, err := t.tty.SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	if controlErr := raw.Control(func(fd uintptr) { n, err = f(int(fd)) }); controlErr != nil {
-		return 0, controlErr
-	}
-	return n, err
+	return withoutTTOU(func() error { return unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, pgid) })
 }
 
 // stopLimit is the longest time from sending a stop signal to its effect.

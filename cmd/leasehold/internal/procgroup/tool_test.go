@@ -64,7 +64,6 @@ type toolSide struct {
 	mu      sync.Mutex
 	reports *json.Encoder
 	group   *procgroup.Group
-	tty     *procgroup.Terminal
 }
 
 func newToolSide() *toolSide {
@@ -117,16 +116,14 @@ func (s *toolSide) obey(o order) (r report) {
 		r.Left = s.group.Processes()
 	case "close":
 		s.group.Close()
-	case "terminal":
-		s.tty, err = procgroup.OpenTerminal()
 	case "in front":
 		var front int
 		front, err = unix.IoctlGetInt(0, unix.TIOCGPGRP)
 		r.Yes = front == unix.Getpgrp()
 	case "give":
-		err = s.tty.Give(s.group)
+		err = s.group.GiveTerminal()
 	case "take back":
-		err = s.tty.TakeBack(s.group)
+		s.group.TakeTerminal()
 	case "hear":
 		signal.Notify(make(chan os.Signal, 1), o.Signal)
 	case "stop self":

@@ -168,7 +168,6 @@ func becomeSupervisor(handles []uintptr) (*tree, error) {
 	return t, nil
 }
 
-// start starts the command.
 func (t *tree) start(c command) (err error) {
 	t.child, err = os.StartProcess(c.Path, nil, &os.ProcAttr{
 		Env:   c.Env,
