@@ -30,10 +30,9 @@ type page struct {
 type row struct {
 	store.Lease              // as people should see it
 	Next         store.Lease // the place in line, or zero
-	State        state
+	State, Why   string      // see stateOf
 	Label        string
-	Why          string // explains every state but held
-	Bar, FullBar int64  // in milliseconds
+	Bar, FullBar int64 // in milliseconds
 }
 
 // jobRow is a job on the page. The Outcome of a run is its class in page.css.
@@ -52,45 +51,23 @@ var formats = template.FuncMap{
 
 func stamp(t time.Time) string { return t.UTC().Format("Jan 2, 15:04:05 UTC") }
 
-// state is a row's class in page.css.
-type state string
-
-const (
-	held     state = "held"
-	expiring state = "expiring"
-	expired  state = "expired"
-	broken   state = "broken"
-	done     state = "done"
-	failed   state = "failed"
-	paused   state = "paused"
-)
-
-var explanations = map[state]string{
-	expiring: "The holder should have renewed the lease by now.",
-	expired:  "The holder has stopped renewing. Anybody can take the lock.",
-	broken:   "An operator has taken the lock from its holder. It is free when the holder has stopped.",
-	done:     "The work is finished. The name stays closed for its minimum hold.",
-	failed:   "The work has not succeeded. The name stays closed for its minimum hold.",
-	paused:   "An operator has paused the job. No run begins until the lease ends.",
-}
-
-// stateOf returns the state of a row that has this label in its job's history.
-func stateOf(l store.Lease, label string) state {
+// stateOf returns the class in page.css of a row that has this label in its job's history, and explains it.
+func stateOf(l store.Lease, label string) (state, why string) {
 	switch {
 	case l.Left <= 0:
-		return expired
+		return "expired", "The holder has stopped renewing. Anybody can take the lock."
 	case jobs.IsPause(l):
-		return paused
+		return "paused", "An operator has paused the job. No run begins until the lease ends."
 	case label == store.Finished, label == jobs.Ended:
-		return done
+		return "done", "The work is finished. The name stays closed for its minimum hold."
 	case label != "":
-		return failed
+		return "failed", "The work has not succeeded. The name stays closed for its minimum hold."
 	case store.IsBroken(l.Owner):
-		return broken
+		return "broken", "An operator has taken the lock from its holder. It is free when the holder has stopped."
 	case humanize.Remaining(l) < 0.4: // every setting renews with about half of the lease left, or more
-		return expiring
+		return "expiring", "The holder should have renewed the lease by now."
 	}
-	return held
+	return "held", ""
 }
 
 func (p *page) fill(snap snapshot) {
@@ -106,20 +83,20 @@ func (p *page) fill(snap snapshot) {
 	for _, stored := range snap.leases {
 		l, label := jobs.AsShown(stored), snap.histories[stored.Name].Label(stored)
 		r := row{
-			Lease: l, Next: snap.places[l.Name], State: stateOf(stored, label), Label: label,
+			Lease: l, Next: snap.places[l.Name], Label: label,
 			Bar:     max(l.Left-time.Since(snap.at), 0).Milliseconds(), // or an earlier reading would look like a renewal
 			FullBar: max(l.Expires.Sub(l.Renewed).Milliseconds(), 1),
 		}
-		if r.Why = explanations[r.State]; label == "" || r.State == expired {
-			r.Label = string(r.State)
+		if r.State, r.Why = stateOf(stored, label); label == "" || l.Left <= 0 {
+			r.Label = r.State
 		}
 		if r.Next.Owner != "" {
 			p.Awaited++
 		}
-		if r.State == held || r.State == expiring {
+		if r.State == "held" || r.State == "expiring" {
 			p.Held++
 		}
-		if r.State == expiring {
+		if r.State == "expiring" {
 			p.Expiring++
 		}
 		p.Rows = append(p.Rows, r)

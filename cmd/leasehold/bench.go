@@ -88,7 +88,7 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 	context.AfterFunc(measuring, stop) // a second ^C does not wait for the clean-up
 	m, err := measure.Run(measuring, st, f.duration, a.notices.Tell)
 	if measuring.Err() != nil {
-		return &exitError{codeInterrupted, err}
+		return &exitError{codeInterrupted, cmp.Or(err, exitWith(codeInterrupted))}
 	}
 	if err != nil {
 		return err

@@ -25,28 +25,16 @@ const (
 	codeInterrupted   = 130 // as shells report SIGINT
 )
 
-// exitError is an error with an exit code. If err is nil, no message is printed.
+// exitError is an error with an exit code. If its text is empty, no message is printed.
 type exitError struct {
 	code int
-	err  error
+	error
 }
 
-func (e *exitError) Error() string {
-	if e.err == nil {
-		return ""
-	}
-	return e.err.Error()
-}
-
-func (e *exitError) Unwrap() error { return e.err }
+func (e *exitError) Unwrap() error { return e.error }
 
 // exitWith returns an error that only sets the exit code.
-func exitWith(code int) error {
-	if code == 0 {
-		return nil
-	}
-	return &exitError{code: code}
-}
+func exitWith(code int) error { return &exitError{code, errors.New("")} }
 
 func failf(code int, format string, args ...any) error {
 	return &exitError{code, fmt.Errorf(format, args...)}

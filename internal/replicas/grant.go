@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/aaravsoft/leasehold/internal/backoff"
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/internal/limits"
@@ -47,5 +51,97 @@ func (f *Follower) Await(ctx context.Context, g Grant, waiting func(error)) erro
 		}
 		since = f.clk.Now().Since(g.Sent)
 		backoff.Sleep(ctx, min(pauseAfter(since), g.Limit-since))
+	}
+}
+
+// maxGrantChecks is the number of checks of grants that a client has in flight. With the second one, a check that hangs
+// does not stop all grants.
+const maxGrantChecks = 2
+
+// grantChecks lets the grants of a client share their checks. So the load on the replicas does not grow with the
+// number of callers. A caller who finds room is checked at once.
+type grantChecks struct {
+	replicas *call.Replicas
+	flying   *semaphore.Weighted
+
+	mu   sync.Mutex
+	next *grantCheck // waits for room, and takes further grants; nil: there is none
+}
+
+// grantCheck is one call of Confirm. Its goroutine belongs to its callers: the last one to leave joins it.
+type grantCheck struct {
+	cancel context.CancelFunc
+
+	// Guarded by grantChecks.mu.
+	leases   []store.Lease
+	deadline time.Time // of the caller with the most time
+	callers  int
+
+	done  chan struct{} // closed when shown and err are set
+	shown []time.Time   // nil if it was not sent
+	err   error
+}
+
+var errLate = &store.UnavailableError{Op: "confirm", Err: store.ErrLimit}
+
+// confirm returns the expiry that the replicas show for a grant. It takes at most limit.
+func (g *grantChecks) confirm(ctx context.Context, limit time.Duration, grant store.Lease) (time.Time, error) {
+	c, i := g.join(ctx, time.Now().Add(limit), grant)
+	defer g.leave(c)
+	late := time.NewTimer(limit)
+	defer late.Stop()
+	select {
+	case <-c.done:
+		if c.shown != nil {
+			return c.shown[i], c.err
+		}
+	case <-late.C:
+	case <-ctx.Done():
+	}
+	return time.Time{}, errLate
+}
+
+// join adds a grant to the next check, and returns its position there.
+func (g *grantChecks) join(ctx context.Context, deadline time.Time, grant store.Lease) (*grantCheck, int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	c := g.next
+	if c == nil || c.callers == 0 || len(c.leases) == store.MaxBatch {
+		c = &grantCheck{done: make(chan struct{})}
+		ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx)) // the first caller may leave before the others
+		g.next = c
+		go g.send(ctx, c)
+	}
+	if deadline.After(c.deadline) {
+		c.deadline = deadline
+	}
+	c.callers++
+	c.leases = append(c.leases, grant)
+	return c, len(c.leases) - 1
+}
+
+func (g *grantChecks) send(ctx context.Context, c *grantCheck) {
+	defer close(c.done)
+	if g.flying.Acquire(ctx, 1) != nil {
+		return
+	}
+	defer g.flying.Release(1)
+	g.mu.Lock()
+	if g.next == c {
+		g.next = nil
+	}
+	leases, limit := c.leases, time.Until(c.deadline)
+	g.mu.Unlock()
+	c.shown, c.err = g.replicas.Confirm(ctx, limit, leases)
+}
+
+func (g *grantChecks) leave(c *grantCheck) {
+	g.mu.Lock()
+	c.callers--
+	last := c.callers == 0
+	g.mu.Unlock()
+	if last {
+		c.cancel()
+		<-c.done // soon, because of package call
 	}
 }
