@@ -75,13 +75,14 @@ type Axis struct {
 
 // LogAxis returns a logarithmic axis for the values from least to most. It has a tick at both ends, low and up.
 func LogAxis(least, most, low, up float64) (a Axis) {
-	const near = 0.05 // decades by which a value may lie outside, instead of another decade that is empty
+	const near = 0.05        // decades by which a value may lie outside, instead of another decade that is empty
+	least = max(least, 1e-6) // a coarse clock measures times of zero, which have no logarithm
 	from := math.Floor(math.Log10(least) + near)
 	to := max(math.Ceil(math.Log10(most)-near), from+1)
 	for decade := from; decade <= to; decade++ {
 		a.Ticks = append(a.Ticks, math.Pow(10, decade))
 	}
-	a.At = func(v float64) float64 { return low + (math.Log10(v)-from)/(to-from)*(up-low) }
+	a.At = func(v float64) float64 { return low + (math.Log10(max(v, least))-from)/(to-from)*(up-low) }
 	return a
 }
 

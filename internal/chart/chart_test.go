@@ -26,6 +26,7 @@ func TestPictures(t *testing.T) {
 			Rows: []chart.Row{
 				{Label: "one store"},
 				{Label: "acquire", From: 0.0004, To: 0.002, Far: 0.03, Colour: chart.Blue, Text: "0.4 ms, 2 ms, 30 ms"},
+				{Label: "round trip", From: 0, To: 0.001, Colour: chart.Blue},
 				{Label: "release", From: 0.0005, To: 0.0005, Far: 0.0005, Colour: chart.Green, Text: "0.5 ms"},
 			},
 		},
