@@ -73,8 +73,8 @@ func (a *app) completeJob(cmd *cobra.Command, args []string, prefix string) ([]s
 // completeOwner completes --owner: with the owner of NAME if NAME is given, otherwise with all owners.
 func (a *app) completeOwner(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	return a.suggest(cmd, nil, func(ctx context.Context, st store.Inspector, offer func(word, about string)) {
-		for l := range st.List(ctx, strings.Join(args, "")) {
-			if strings.HasPrefix(l.Owner, prefix) && (len(args) == 0 || l.Name == args[0]) && l.Left > 0 {
+		for l, err := range st.List(ctx, strings.Join(args, "")) {
+			if err == nil && strings.HasPrefix(l.Owner, prefix) && (len(args) == 0 || l.Name == args[0]) && l.Left > 0 {
 				offer(l.Owner, l.Name)
 			}
 		}

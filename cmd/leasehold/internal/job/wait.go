@@ -131,8 +131,8 @@ func (r *runner) enclosingSlots(ctx context.Context) (n int) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	for row := range st.List(ctx, r.Name) {
-		if slot := humanize.SlotNumber(r.Name, row.Name); slot > 0 && slot <= r.Slots && slices.Contains(r.enclosing, row.Owner) {
+	for row, err := range st.List(ctx, r.Name) {
+		if slot := humanize.SlotNumber(r.Name, row.Name); err == nil && slot > 0 && slot <= r.Slots && slices.Contains(r.enclosing, row.Owner) {
 			n++
 		}
 	}
