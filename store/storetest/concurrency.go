@@ -39,77 +39,63 @@ var concurrencyCases = []testCase{
 	{name: "one holder at a time", run: func(s *suite) { s.turns("job", 5*s.h.Rounds, false) }},
 	// For the race detector, and to find stores that mix up their rows.
 	{name: "many names at once", run: func(s *suite) {
-		clients := s.clients()
 		errs := make([]error, s.h.Racers)
-		var workers sync.WaitGroup
-		for i := range errs {
-			workers.Go(func() {
-				for range s.h.Rounds {
-					if errs[i] == nil {
-						errs[i] = s.everything(clients[i%len(clients)], fmt.Sprintf("job %d", i))
-					}
-				}
-			})
-		}
-		workers.Wait()
+		s.together(func(i int, st store.Store) {
+			for round := 0; round < s.h.Rounds && errs[i] == nil; round++ {
+				errs[i] = s.everything(st, fmt.Sprintf("job %d", i))
+			}
+		})
 		require.NoError(s, errors.Join(errs...), "rule S11: a store is safe for concurrent use")
 	}},
 }
 
-// race lets Racers goroutines of two clients claim one free name at the same time, and returns the one grant.
-func (s *suite) race(name string) store.Lease {
-	s.Helper()
-	type answer struct {
-		owner string
-		lease store.Lease
-		err   error
-	}
-	answers := make([]answer, s.h.Racers)
-	clients := s.clients()
-	start := make(chan struct{})
+// together starts Racers goroutines at the same time, half of them with each client, and waits for them.
+func (s *suite) together(run func(i int, st store.Store)) {
+	clients, start := s.clients(), make(chan struct{})
 	var racers sync.WaitGroup
-	for i := range answers {
+	for i := range s.h.Racers {
 		racers.Go(func() {
-			c := claim(name, long)
 			<-start
-			lease, err := acquire(s.Context(), clients[i%len(clients)], c)
-			answers[i] = answer{c.Owner, lease, err}
+			run(i, clients[i%len(clients)])
 		})
 	}
 	close(start)
 	racers.Wait()
+}
+
+// race lets all racers claim one free name, and returns the one grant.
+func (s *suite) race(name string) store.Lease {
+	s.Helper()
+	claims, answers := make([]store.Claim, s.h.Racers), make([]store.Result, s.h.Racers)
+	for i := range claims {
+		claims[i] = claim(name, long)
+	}
+	s.together(func(i int, st store.Store) { answers[i].Lease, answers[i].Err = acquire(s.Context(), st, claims[i]) })
 
 	var grants []store.Lease
-	for _, a := range answers {
-		if a.err == nil {
-			require.Equal(s, a.owner, a.lease.Owner, "the lease of a grant is the row that was written")
-			grants = append(grants, a.lease)
+	for i, a := range answers {
+		if a.Err == nil {
+			require.Equal(s, claims[i].Owner, a.Lease.Owner, "the lease of a grant is the row that was written")
+			grants = append(grants, a.Lease)
 		}
 	}
 	require.Len(s, grants, 1, ruleOneWinner)
 	for _, a := range answers {
-		if a.owner == grants[0].Owner {
-			continue
+		if a.Err != nil {
+			require.Equal(s, grants[0].Owner, s.held(a.Err, ruleOneWinner+", the others are refused").Owner, ruleShowsHolder)
 		}
-		shown := s.held(a.err, ruleOneWinner+", the others are refused")
-		require.Equal(s, grants[0].Owner, shown.Owner, ruleShowsHolder)
 	}
 	return grants[0]
 }
 
-// turns lets Racers goroutines of two clients take a name from each other until it was granted n times. If wait is set,
+// turns lets all racers take a name from each other until it was granted n times. If wait is set,
 // they stand in line for it. It checks that no two hold the name at once, and returns the grants in order.
 func (s *suite) turns(name string, n int, wait bool) []store.Lease {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), 5*time.Minute)
 	defer cancel()
 	t := &turns{name: name, most: n, wait: wait, end: cancel}
-	clients := s.clients()
-	var racers sync.WaitGroup
-	for i := range s.h.Racers {
-		racers.Go(func() { t.race(ctx, clients[i%len(clients)]) })
-	}
-	racers.Wait()
+	s.together(func(_ int, st store.Store) { t.race(ctx, st) })
 	require.NoError(s, t.trouble)
 	require.GreaterOrEqual(s, len(t.grants), n, "a released name is granted again")
 	return t.grants
@@ -121,12 +107,11 @@ type turns struct {
 	wait bool
 	end  context.CancelFunc
 
-	inside atomic.Int32
+	inside, unclear atomic.Int32
 
 	mu      sync.Mutex // guards the fields below
 	grants  []store.Lease
 	trouble error
-	unclear int
 }
 
 func (t *turns) race(ctx context.Context, st store.Store) {
@@ -169,11 +154,7 @@ func (t *turns) hold(l store.Lease) {
 
 // failed records an error. A busy store may fail now and then.
 func (t *turns) failed(err error) {
-	t.mu.Lock()
-	t.unclear++
-	tooMany := t.unclear > t.most/10
-	t.mu.Unlock()
-	if tooMany || !errors.Is(err, store.ErrUnavailable) {
+	if int(t.unclear.Add(1)) > t.most/10 || !errors.Is(err, store.ErrUnavailable) {
 		t.fail(fmt.Errorf("rule S1: a claim on a contended name is granted or refused: %w", err))
 	}
 }
@@ -203,10 +184,10 @@ func (s *suite) everything(st store.Store, name string) error {
 		return fmt.Errorf("acquire %q: %w", name, err)
 	}
 	results, err := st.Renew(ctx, []store.Claim{c, claim(name, long)})
-	if err != nil {
-		return fmt.Errorf("renew %q: %w", name, err)
+	if err == nil {
+		err = mine(c, results[0].Lease, results[0].Err)
 	}
-	if err := mine(c, results[0].Lease, results[0].Err); err != nil {
+	if err != nil {
 		return fmt.Errorf("renew %q: %w", name, err)
 	}
 	if !errors.Is(results[1].Err, store.ErrLost) {

@@ -101,11 +101,7 @@ var inspectorCases = []testCase{
 		require.Equal(s, all, names(s.list("")), ruleList)
 	}},
 	{name: "list more than a page", run: func(s *suite) {
-		var all []string
-		for i := range 2*s.h.PageSize + 5 {
-			all = append(all, fmt.Sprintf("job %d", i))
-		}
-		s.takeAll(all...)
+		all := s.fillPages()
 		s.takeAll("another", "zero")
 		slices.Sort(all)
 		require.Equal(s, all, names(s.list("job ")), ruleList)
@@ -113,11 +109,7 @@ var inspectorCases = []testCase{
 	}},
 	// Each row is released when it is yielded. A store that counts the rows of earlier pages would skip some.
 	{name: "use the store while listing", run: func(s *suite) {
-		n := 2*s.h.PageSize + 5
-		for i := range n {
-			s.grant(claim(fmt.Sprintf("job %d", i), long))
-		}
-		seen := 0
+		n, seen := len(s.fillPages()), 0
 		for l, err := range s.inspector().List(s.Context(), "job ") {
 			require.NoError(s, err, ruleKeeps)
 			require.NoError(s, s.release(store.Claim{Name: l.Name, Owner: l.Owner}).Err, ruleKeeps)
@@ -144,18 +136,13 @@ var inspectorCases = []testCase{
 		require.NotEqual(s, broken.Owner, s.breakLease(bystander).Owner, "each broken row has a unique owner")
 	}},
 	{name: "break leaves the expiry", run: func(s *suite) {
-		c := claim("job", long)
 		if s.h.Exact {
-			c.TTL = s.h.Short
-		}
-		broken := s.breakLease(s.grant(c))
-		if s.h.Exact {
-			s.expire(broken)
+			s.expire(s.breakLease(s.grant(claim("job", s.h.Short))))
 			s.grant(claim("job", long))
-			return
+		} else { // a real clock would take too long to get there
+			s.breakLease(s.grant(claim("job", long)))
+			s.refuse(claim("job", long))
 		}
-		// A real clock would take too long to get there.
-		s.refuse(claim("job", long))
 	}},
 	{name: "break is seen by another client", run: func(s *suite) {
 		c := claim("job", long)
@@ -190,6 +177,15 @@ var inspectorCases = []testCase{
 		s.giveBack(store.Claim{Name: "job", Owner: broken.Owner})
 		s.grant(claim("job", long))
 	}},
+}
+
+// fillPages takes more names than two pages hold.
+func (s *suite) fillPages() (all []string) {
+	for i := range 2*s.h.PageSize + 5 {
+		all = append(all, fmt.Sprintf("job %d", i))
+	}
+	s.takeAll(all...)
+	return all
 }
 
 // list returns the rows that List yields.
