@@ -52,8 +52,8 @@ func TestConformance(t *testing.T) {
 			if v.long {
 				pace.Long(t)
 			}
-			if v.long && testing.Short() {
-				t.Skip("with -short, two variants are enough")
+			if name != "own table" && testing.Short() {
+				t.Skip("with -short, one variant is enough")
 			}
 			t.Parallel()
 			known := &servers[*mssqlsim.Server]{list: map[store.Store]*mssqlsim.Server{}}

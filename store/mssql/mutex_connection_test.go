@@ -65,15 +65,16 @@ func TestRoundTrips(t *testing.T) {
 	})
 	t.Run("a thousand renewals take two requests", func(t *testing.T) {
 		var claims []store.Claim
-		for n := range 2 * store.MaxBatch {
+		batch := pace.Size(store.MaxBatch, 50)
+		for n := range 2 * batch {
 			claims = append(claims, claim(fmt.Sprint("many ", n), time.Hour))
 			grant(t, st, claims[n])
 		}
 		_, err := st.Renew(t.Context(), claims[:2]) // reads the collation, which the store remembers
 		require.NoError(t, err)
 		assert.Equal(t, 2, requests(sim, func() {
-			for ; len(claims) > 0; claims = claims[store.MaxBatch:] {
-				results, err := st.Renew(t.Context(), claims[:store.MaxBatch])
+			for ; len(claims) > 0; claims = claims[batch:] {
+				results, err := st.Renew(t.Context(), claims[:batch])
 				require.NoError(t, err)
 				for _, r := range results {
 					require.NoError(t, r.Err)
@@ -89,7 +90,7 @@ func TestThousandGuards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sim := server(t)
 		locks := client(t, ready(t, sim), mutex.Config{TTL: 20 * time.Second, Renew: 2 * time.Second})
-		var held [1000]*mutex.Guard
+		held := make([]*mutex.Guard, pace.Size(1000, 550))
 		for i := range held {
 			g, err := locks.Lock(t.Context(), fmt.Sprint("job ", i))
 			require.NoError(t, err)

@@ -42,7 +42,7 @@ func crowd(t *testing.T, sim *mssqlsim.Server, n int) []*mssql.Store {
 // TestRaces lets many sessions request one name at the same time.
 func TestRaces(t *testing.T) {
 	t.Parallel()
-	const racers = 64
+	racers := pace.Size(64, 16)
 	race := func(t *testing.T, stores []*mssql.Store, name string, ttl time.Duration) store.Claim {
 		t.Helper()
 		var wait sync.WaitGroup
