@@ -13,7 +13,7 @@ const ruleFresh = "rule S2: a grant expires TTL after the store's now"
 // acquireCases check rules S1 and S5 with one claim after the other.
 var acquireCases = []testCase{
 	{name: "a free name is granted", run: func(s *suite) {
-		c := noted("job", long)
+		c := noted(long)
 		l := s.grant(c)
 
 		require.Equal(s, c.Name, l.Name, "the lease of a grant is the row that was written")
@@ -27,7 +27,7 @@ var acquireCases = []testCase{
 		}
 	}},
 	{name: "a held name is refused", run: func(s *suite) {
-		first := noted("job", long)
+		first := noted(long)
 		l := s.grant(first)
 
 		for range 3 {
@@ -40,14 +40,14 @@ var acquireCases = []testCase{
 		s.holds(first, "rule S1: a refused claim changes nothing")
 	}},
 	{name: "a released name is free at once", run: func(s *suite) {
-		first, second := noted("job", long), claim("job", long)
+		first, second := noted(long), claim("job", long)
 		s.grant(first)
 		s.giveBack(first)
 		l := s.grant(second)
 		require.Empty(s, l.Metadata, "a grant has the metadata of its own claim")
 	}},
 	{name: "an expired row is taken over", run: func(s *suite) {
-		first, second := noted("job", s.h.Short), claim("job", long)
+		first, second := noted(s.h.Short), claim("job", long)
 		old := s.lapse(first)
 
 		l := s.grant(second)
@@ -58,7 +58,7 @@ var acquireCases = []testCase{
 	}},
 	{name: "own live row keeps Acquired", run: func(s *suite) {
 		const rule = "rule S5: an Acquire that finds its own live row keeps Acquired, takes the claim's metadata, and extends like Renew"
-		c := noted("job", long)
+		c := noted(long)
 		first := s.grant(c)
 		s.moment()
 

@@ -21,7 +21,7 @@ const (
 // finishCases check rule S17.
 var finishCases = []testCase{
 	{name: "the name stays closed", run: func(s *suite) {
-		c := noted("job", time.Minute)
+		c := noted(time.Minute)
 		granted := s.grant(c)
 		s.moment()
 		for range 3 {

@@ -23,7 +23,7 @@ var inspectorCases = []testCase{
 	{name: "get", run: func(s *suite) {
 		s.class(s.tryGet("job"), store.ErrNotFound, ruleGet)
 
-		c := noted("job", long)
+		c := noted(long)
 		l := s.grant(c)
 		row := s.liveRow("job")
 		s.sameRow(l, row, ruleGet)
@@ -120,7 +120,7 @@ var inspectorCases = []testCase{
 		require.Empty(s, s.list("job "), ruleKeeps)
 	}},
 	{name: "break replaces the owner", run: func(s *suite) {
-		holder := noted("job", long)
+		holder := noted(long)
 		other := claim("other job", long)
 		l := s.grant(holder)
 		bystander := s.grant(other)

@@ -20,7 +20,7 @@ const (
 // renewCases check rule S5, and S4 for renewals.
 var renewCases = []testCase{
 	{name: "a live lease is extended", run: func(s *suite) {
-		c := noted("job", long)
+		c := noted(long)
 		old := s.grant(c)
 		s.moment()
 
@@ -52,7 +52,7 @@ var renewCases = []testCase{
 		s.grant(claim("job", long)) // refused if a row was created
 	}},
 	{name: "an expired lease is not revived", run: func(s *suite) {
-		c := noted("job", s.h.Short)
+		c := noted(s.h.Short)
 		old := s.lapse(c)
 
 		c.TTL = long

@@ -42,9 +42,9 @@ func claim(name string, ttl time.Duration) store.Claim {
 	return store.Claim{Name: name, Owner: store.NewOwner("storetest"), TTL: ttl}
 }
 
-// noted returns a claim with metadata.
-func noted(name string, ttl time.Duration) store.Claim {
-	c := claim(name, ttl)
+// noted returns a claim of the name "job" with metadata.
+func noted(ttl time.Duration) store.Claim {
+	c := claim("job", ttl)
 	c.Metadata = "a note"
 	return c
 }
