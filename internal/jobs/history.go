@@ -179,7 +179,7 @@ func list(ctx context.Context, st store.Inspector, prefix string, most int, want
 		if err != nil {
 			return nil, false, err
 		}
-		if !strings.HasPrefix(row.Name, store.Records) {
+		if !strings.Contains(row.Name, store.Records) { // a wrapper may put a prefix before each name
 			break // this store does not know records
 		}
 		if r, ok := parse(row); ok && wanted(r.Name) {
