@@ -15,6 +15,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/link"
 	"github.com/aaravsoft/leasehold/internal/replicas"
 	"github.com/aaravsoft/leasehold/internal/tenure"
+	"github.com/aaravsoft/leasehold/mutex/internal/loss"
 	"github.com/aaravsoft/leasehold/mutex/internal/queue"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/breaker"
@@ -82,7 +83,7 @@ func newClient(st store.Store, cfg Config, read func() clock.Instant) (*Client, 
 		return nil, fmt.Errorf("mutex: %w", err)
 	}
 	c := &Client{
-		cfg: cfg, clk: clock.New(read), probes: call.NewProbes(st), events: newEvents(cfg),
+		cfg: cfg, store: st, clk: clock.New(read), probes: call.NewProbes(st), events: newEvents(cfg),
 		queues: map[string]*nameQueue{}, held: map[string]*heldLock{}, listener: releaseListener{queues: map[waitQueue]struct{}{}},
 		sets: map[string]*setQueue{},
 	}
@@ -93,7 +94,9 @@ func newClient(st store.Store, cfg Config, read func() clock.Instant) (*Client, 
 			c.tasks.start(repair)
 		}
 	})
-	c.setStore(st)
+	if r, ok := st.(loss.Reporter); ok {
+		r.ReportLosses(c.lose)
+	}
 	if st, err = c.protect(st); err != nil {
 		return nil, fmt.Errorf("mutex: %w", err)
 	}
@@ -112,8 +115,8 @@ func newClient(st store.Store, cfg Config, read func() clock.Instant) (*Client, 
 	c.renewer = heartbeat.New(st)
 	c.replicas = replicas.New(st, c.clk)
 	c.keepHistory(open)
-	if a, ok := store.As[store.Adviser](st); ok && a.Advice() != "" && cfg.Logger != nil {
-		c.events.call(func() { cfg.Logger.Warn("leasehold: the store could be set up better", "advice", a.Advice()) })
+	if a, ok := store.As[store.Adviser](st); ok && a.Advice() != "" {
+		c.events.warn("the store could be set up better", "advice", a.Advice())
 	}
 	c.warnIfRoundedUp("Renew", cfg.Renew, minRenew)
 	c.warnIfRoundedUp("Drain", cfg.Drain, minDuration)
@@ -146,6 +149,9 @@ func (c *Client) Logger() *slog.Logger {
 	}
 	return c.cfg.Logger
 }
+
+// Store returns the client's store, for example for dashboard.ForStore. [store.As] finds its abilities.
+func (c *Client) Store() store.Store { return c.store }
 
 // Done returns a channel that is closed when Close begins.
 func (c *Client) Done() <-chan struct{} { return c.closing }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/internal/limits"
+	"github.com/aaravsoft/leasehold/store"
 )
 
 // Close ends the contexts of all guards, and the waits of all callers, with [ErrClosed]. It returns when all guards are
@@ -52,8 +54,10 @@ func (c *Client) Close(ctx context.Context) error {
 			left = append(left, errors.New("a hook, the logger, the tracer or a method of a context has not returned"))
 		}
 	}
-	if err := c.closeStore(); err != nil {
-		left = append(left, err)
+	if closer, ok := store.As[io.Closer](c.store); ok && c.cfg.CloseStore {
+		if err := closer.Close(); err != nil {
+			left = append(left, err)
+		}
 	}
 	switch {
 	case len(left) == 0:

@@ -62,10 +62,6 @@ func (c *Client) DoTx(ctx context.Context, db *sql.DB, name string, fn func(ctx 
 }
 
 func (c *Client) logNestedTx() {
-	if log := c.cfg.Logger; log != nil {
-		c.events.call(func() {
-			log.Warn("leasehold: a DoTx runs inside another one, and commits by itself: the outer rollback does not undo it, " +
-				"and it hangs if it needs a row that the outer one has changed; pass the outer transaction on instead")
-		})
-	}
+	c.events.warn("a DoTx runs inside another one, and commits by itself: the outer rollback does not undo it, " +
+		"and it hangs if it needs a row that the outer one has changed; pass the outer transaction on instead")
 }

@@ -124,6 +124,13 @@ func (e *events) call(f func()) {
 	}
 }
 
+// warn logs a warning, if there is a logger. Like emit, it never blocks.
+func (e *events) warn(message string, attributes ...any) {
+	if e.log != nil {
+		e.queue.Add(func() { e.log.Warn("leasehold: "+message, attributes...) })
+	}
+}
+
 // wait waits for the user's code, and reports whether all of it has returned before ctx ended.
 func (e *events) wait(ctx context.Context) bool {
 	return e.queue.Wait(ctx) == nil && e.traces.Wait(ctx) == nil

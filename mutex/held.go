@@ -130,6 +130,16 @@ func (h *heldLock) lost(s guard.State) {
 	h.leaveClient((*nameQueue).lost)
 }
 
+// lose ends the lock with this owner at once, for the store of package mutextest.
+func (c *Client) lose(owner string, err error) {
+	c.mu.Lock()
+	h := c.held[owner]
+	c.mu.Unlock()
+	if h != nil {
+		h.control.Report(guard.Now(), err)
+	}
+}
+
 // leaveClient removes the lock from the client, and tells the queue of its name. Called with Client.mu held.
 func (h *heldLock) leaveClient(tell func(*nameQueue, *heldLock)) {
 	c := h.client

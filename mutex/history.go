@@ -78,11 +78,9 @@ func (c *Client) keepHistory(open context.Context) {
 	c.operator = jobs.NewOperator(readable, limits.MaxCall)
 	c.operator.Replicas, c.operator.ConfirmLimit, c.operator.Closing = c.replicas, c.cfg.timing(c.cfg.TTL).confirm, c.closing
 	c.recorder = jobs.NewRecorder(c.operator, jobs.RecorderConfig{Open: open, Start: c.tasks.start, Failed: func(name string, err error) {
-		if log := c.cfg.Logger; log != nil {
-			c.events.call(func() {
-				log.Warn("leasehold: the history of a job is incomplete", "name", name, "err", fmt.Sprint(err))
-			})
-		}
+		c.events.call(func() { // the error's text may come from the user's store
+			c.Logger().Warn("leasehold: the history of a job is incomplete", "name", name, "err", fmt.Sprint(err))
+		})
 	}})
 }
 

@@ -49,15 +49,13 @@ func (c *Client) lock(ctx context.Context, name string, opts []Option) (*Guard, 
 }
 
 func lockError(name string, err error) error {
-	switch held, refused := errors.AsType[*HeldError](err); {
+	switch {
 	case err == nil:
 		return nil
 	case err == errOverloaded: //nolint:errorlint // only the bare error has a fixed text
 		return &turnedAwayError{strings.Clone(name)}
 	case store.ValidateName(name) != nil: // err already quotes the name, shortened
 		return fmt.Errorf("mutex: lock: %w", err)
-	case refused && held.Done() && !held.Paused(): // the row does not show the outcome
-		return fmt.Errorf("mutex: lock %q: a run has ended, and may have failed: %w", name, err)
 	}
 	return fmt.Errorf("mutex: lock %q: %w", name, err)
 }

@@ -122,10 +122,8 @@ func (l *waitList) refuseNested() {
 // warnNested logs once that a holder in a set waits for a further name. A client cannot see whether the holders in other
 // processes do the same.
 func (l *waitList) warnNested() {
-	if log := l.client.cfg.Logger; log != nil && l.set != nil && (len(l.nesting.carried) > 0 || l.nesting.unsure) && !l.nesting.warned {
+	if l.set != nil && (len(l.nesting.carried) > 0 || l.nesting.unsure) && !l.nesting.warned {
 		l.nesting.warned = true
-		l.client.events.call(func() {
-			log.Warn("leasehold: a nested Lock waits for a set in which it holds a name; if all holders do so, they wait for ever", "name", l.name)
-		})
+		l.client.events.warn("a nested Lock waits for a set in which it holds a name; if all holders do so, they wait for ever", "name", l.name)
 	}
 }
