@@ -73,6 +73,33 @@ func TestSlowStoreUnderOverload(t *testing.T) {
 	}
 }
 
+// TestBusyNameIsNoOverload sends 200 requests a second for one name, of which about 55 can be served.
+func TestBusyNameIsNoOverload(t *testing.T) {
+	bubble(t, "each caller whose wait ends hears that the name is held", func(t *testing.T) {
+		r := newRig(t)
+		half := 2 * time.Millisecond // of a round trip
+		r.faults.Add(faultstore.Fault{Ops: faultstore.All, Before: func() { time.Sleep(half) }, Delay: half})
+		c := r.client(Config{})
+		var refused atomic.Int64
+		var callers sync.WaitGroup
+		for ; r.at() < 5*time.Second; time.Sleep(5 * time.Millisecond) {
+			callers.Go(func() {
+				g, err := c.Lock(t.Context(), "job", WithWait(time.Second))
+				if err != nil {
+					refused.Add(1)
+					assert.ErrorIs(t, err, ErrHeld)
+					assert.NotErrorIs(t, err, ErrUnavailable)
+					return
+				}
+				time.Sleep(10 * time.Millisecond)
+				assert.NoError(t, g.Unlock())
+			})
+		}
+		callers.Wait()
+		require.Greater(t, int(refused.Load()), 400)
+	})
+}
+
 // TestOwnMetadata: each caller of one process has a deadline and its own metadata, so the process often needs a new owner
 // id while it is next in line. The callers of the other one loop.
 func TestOwnMetadata(t *testing.T) {

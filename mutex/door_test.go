@@ -1,0 +1,97 @@
+package mutex
+
+import (
+	"bytes"
+	"context"
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
+	"github.com/aaravsoft/leasehold/mutex/internal/gate"
+)
+
+// Fake time stands still while a goroutine waits for a mutex. So the first test lets a door measure a wait in real time,
+// and the second one gives a client doors that have measured one.
+
+func TestDoorIsSlowOnlyWhileItIsCrowded(t *testing.T) {
+	const wait = time.Millisecond
+	slow := func(d *door) bool { return d.tooSlowFor(time.Unix(0, 0), time.Unix(0, 0).Add(15*wait)) }
+	// enter takes a caller inside, who has waited behind this many others.
+	enter := func(others int64) *door {
+		d := new(door)
+		d.lock()
+		d.callers.Add(others - 1)
+		var caller sync.WaitGroup
+		caller.Go(d.lock)
+		for !waitsAtADoor() {
+			runtime.Gosched()
+		}
+		time.Sleep(wait)
+		d.unlock()
+		caller.Wait()
+		return d
+	}
+	require.False(t, slow(enter(crowd-2)), "few callers")
+
+	d := enter(crowd)
+	require.True(t, slow(d))
+	d.unlock()
+	require.False(t, slow(d), "the crowd has gone")
+}
+
+func waitsAtADoor() bool {
+	stacks := make([]byte, 1<<20)
+	for stack := range bytes.SplitSeq(stacks[:runtime.Stack(stacks, true)], []byte("\n\n")) {
+		if bytes.Contains(stack, []byte("(*door).lock")) && bytes.Contains(stack, []byte("(*Mutex).Lock")) {
+			return true
+		}
+	}
+	return false
+}
+
+func TestSlowDoorTurnsAwayOnlyItsHastyCallers(t *testing.T) {
+	const unlimited = 0
+	for name, test := range map[string]struct {
+		lane, time time.Duration // of the callers at the slow door, and of the new caller
+		waited     time.Duration
+		want       error
+	}{
+		"a caller of its lane":           {time.Second, time.Second, 70 * time.Millisecond, ErrOverloaded},
+		"one of its lane with more time": {time.Second, 1500 * time.Millisecond, 70 * time.Millisecond, nil},
+		"one of a longer lane":           {time.Second, 2 * time.Second, time.Hour, nil},
+		"one of a shorter lane":          {time.Minute, time.Second, time.Hour, nil},
+		"one beside a batch":             {unlimited, time.Second, time.Hour, nil},
+		"one without a deadline":         {unlimited, unlimited, time.Hour, nil},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			within := func(d time.Duration) context.Context {
+				if d == unlimited {
+					return t.Context()
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), d)
+				t.Cleanup(cancel)
+				return ctx
+			}
+			r := newRig(t)
+			c := r.client(Config{})
+			deadline, _ := within(test.lane).Deadline()
+			d := &c.gate.doors[gate.Lane(time.Now(), deadline)]
+			d.callers.Store(crowd)
+			d.waited.Store(int64(test.waited))
+
+			g, err := c.Lock(within(test.time), "job")
+			require.ErrorIs(t, err, test.want)
+			if err == nil {
+				require.Zero(t, r.at())
+				require.NoError(t, g.Unlock())
+			} else {
+				require.Equal(t, gate.Slack, r.at())
+				require.Zero(t, r.faults.Calls(faultstore.All))
+			}
+		})
+	}
+}
