@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -215,6 +216,24 @@ func TestOverloadWithoutAnswers(t *testing.T) {
 		}
 		callers.Wait()
 	})
+	bubble(t, "nor is one that has just fallen silent", func(t *testing.T) {
+		r := newRig(t)
+		r.faults.Add(faultstore.Fault{Ops: faultstore.All, Delay: 20 * time.Millisecond})
+		c := r.client(Config{})
+		require.NoError(t, mustLock(t, c, "first").Unlock())
+		r.faults.Clear()
+		r.faults.Add(faultstore.Fault{Ops: faultstore.All, HangBefore: true})
+		var callers sync.WaitGroup
+		for n := range 200 {
+			callers.Go(func() {
+				_, cancel, err := within(time.Second, ownName)(c, n)
+				cancel()
+				assert.ErrorIs(t, err, ErrUnavailable)
+				assert.NotErrorIs(t, err, ErrOverloaded)
+			})
+		}
+		callers.Wait()
+	})
 	bubble(t, "a first burst on a very slow store opens no breaker", func(t *testing.T) {
 		tr := newTraffic(t, 0, Config{}, within(time.Second, ownName))
 		require.NoError(t, tr.held.Unlock()) // this server would let its renewals wait behind the burst
@@ -234,6 +253,21 @@ func TestBurstOfTryLocksIsServed(t *testing.T) {
 		}
 		tr.end()
 		require.Equal(t, tr.sent, tr.rate(0, 1))
+	})
+}
+
+func TestTryLockBehindACallerAtTheGate(t *testing.T) {
+	bubble(t, "hears that the name is held, not that the store is overloaded", func(t *testing.T) {
+		tr := newTraffic(t, 0, Config{}, within(time.Minute, ownName))
+		for range capacity {
+			tr.send()
+		}
+		synctest.Wait()
+		tr.send()
+		synctest.Wait()
+		_, _, err := limitedWait(0)(tr.client, tr.sent)
+		assert.ErrorIs(t, err, ErrHeld)
+		tr.end()
 	})
 }
 

@@ -42,7 +42,7 @@ type Ticket struct {
 	Wake func()
 
 	patient entry
-	newest  *entry // nil until it is needed: each held lock keeps its ticket
+	newest  *entry // nil unless the ticket waits in two lanes; a pointer, since each held lock keeps its ticket
 }
 
 // Admit reports whether a request may be sent now. If not, the ticket waits until it is woken, or until [Gate.Leave].
@@ -51,17 +51,13 @@ type Ticket struct {
 // One request serves any caller of its name. If the most patient one has a minute and the newest a second, the ticket
 // waits in both lanes. The lane for a minute may hold a long batch, and that for a second may be overloaded.
 func (g *Gate) Admit(now time.Time, t *Ticket, patient, newest Need) bool {
-	differ := patient.lane(patient.Since) != newest.lane(newest.Since)
-	if differ && t.newest == nil {
+	if t.newest == nil && patient.lane(patient.Since) != newest.lane(newest.Since) {
 		t.newest = &entry{}
 	}
-	if t == g.admitted || g.enter(now, t, &t.patient, patient) || differ && g.enter(now, t, t.newest, newest) {
+	if t == g.admitted || g.enter(now, t, &t.patient, patient) || t.newest != nil && g.enter(now, t, t.newest, newest) {
 		g.admitted = nil
 		g.Leave(t)
 		return true
-	}
-	if !differ {
-		t.newest.leave()
 	}
 	return false
 }
@@ -95,6 +91,7 @@ func (g *Gate) enter(now time.Time, t *Ticket, e *entry, need Need) bool {
 func (g *Gate) Leave(t *Ticket) {
 	t.patient.leave()
 	t.newest.leave()
+	t.newest = nil
 }
 
 // Open wakes tickets while there is room. Call it whenever a request or a release is over, and after [Gate.UntilProbe].
@@ -172,7 +169,7 @@ func (g *Gate) Blame(now time.Time, t *Ticket, answered bool) Cause {
 	switch e := &t.patient; {
 	case !e.waits(), answered && now.Sub(e.since) <= g.limit.target():
 		return Elsewhere
-	case g.limit.silent:
+	case g.limit.stalls(now):
 		return Outage
 	}
 	return Overload

@@ -56,7 +56,6 @@ func (l *Callers) leaveGate() {
 	if l.Gate != nil && !l.gated {
 		l.Gate.Leave(&l.Ticket)
 	}
-	l.gated = false
 }
 
 func later(a, b time.Time) time.Time {

@@ -39,7 +39,7 @@ type Callers struct {
 	Gate   *gate.Gate  // of the process; nil: there is always room for a request
 	Ticket gate.Ticket // its Wake must call Next
 	Random *rand.Rand  // for pauses and choices; nil: the global source
-	gated  bool        // during Next: the gate has kept a request back
+	gated  bool        // the gate has kept a request back in the latest call of Next
 
 	all     *node
 	byClaim map[Claim]*node // nil as long as all have had the same claim

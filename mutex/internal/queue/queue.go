@@ -102,6 +102,7 @@ func linger(took time.Duration) time.Duration { return min(max(2*took, minLinger
 // Next says what to do now. Call it after every event, and at the time that it named.
 func (q *Queue) Next(now time.Time) Step {
 	s := Step{Over: q.over(now)}
+	q.gated = false
 	switch q.state {
 	case idle:
 		q.decide(now, &s)
@@ -183,6 +184,7 @@ func (q *Queue) over(now time.Time) []*Caller {
 	switch {
 	case q.state == held:
 		return q.endBehind(over, func(summary) bool { return true })
+	case q.gated: // as with a request in flight, its answer will say why a caller gets no lock
 	case q.state == idle && !q.unused: // a caller that keeps waiting would get the name first
 		return q.endBehind(over, func(s summary) bool { return s.callers > s.inGrace })
 	}

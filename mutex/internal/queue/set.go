@@ -101,7 +101,7 @@ func (s *Set) Full() bool { return len(s.held) == len(s.names) }
 
 // Next says what to do now. Call it after every event, and at the time that it named.
 func (s *Set) Next(now time.Time) (p Plan) {
-	p.Over = s.over(now)
+	p.Over, s.gated = s.over(now), false
 	s.noticeOverdue(now, &p)
 	s.cancelOverdue(now, &p)
 	switch {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
+	"github.com/aaravsoft/leasehold/mutex/internal/gate"
 )
 
 // capacity is the locks a second of the server in these tests.
@@ -250,4 +251,68 @@ func TestHandlersAreServedBesideABatch(t *testing.T) {
 			require.Equal(t, []int{4, 4}, tr.served[3:5])
 		})
 	}
+}
+
+// behindABatch returns traffic in which a caller of "job" without a limit waits at the gate, behind five seconds of work.
+func behindABatch(t *testing.T) *traffic {
+	tr := newTraffic(t, second)
+	tr.expect(t, "first", second, time.Second)
+	tr.run(time.Second)
+	tr.batch(t, 5*capacity, patience{})
+	tr.run(time.Second)
+	tr.expect(t, "job", patience{}, time.Minute)
+	return tr
+}
+
+func TestTryLockBehindACallerAtTheGateWaitsForTheAnswer(t *testing.T) {
+	tr := behindABatch(t)
+	came := tr.at
+	tr.lock("job", patience{try: true}, work, func(bool) {
+		assert.True(t, tr.inside["job"], "it has left before the name was held")
+		assert.Less(t, tr.at-came, time.Second)
+	})
+	tr.expect(t, "job", patience{}, time.Minute) // a further caller must not cost the TryLock its lane
+}
+
+func TestStoreThatFallsSilentIsNotCalledOverloaded(t *testing.T) {
+	tr := behindABatch(t)
+	blame := func() gate.Cause { return tr.gate.Blame(tr.now(), &tr.names["job"].rules.Ticket, false) }
+	require.Equal(t, gate.Overload, blame())
+	tr.server.mute = tr.at + 3*time.Second
+	tr.run(time.Second)
+	require.Equal(t, gate.Outage, blame())
+	tr.run(2100 * ms)
+	require.Equal(t, gate.Overload, blame())
+}
+
+func TestBurstsAfterAnOverloadAreServed(t *testing.T) {
+	tr := newTraffic(t, patience{deadline: 2 * time.Second})
+	tr.offer(4*capacity, 4*time.Second)
+	tr.run(7 * time.Second)
+	for range 4 {
+		tr.batch(t, capacity, patience{deadline: 2 * time.Second})
+		tr.run(2 * time.Second)
+	}
+}
+
+func TestNameThatWasSetAsideServesNewCallers(t *testing.T) {
+	tr := newTraffic(t, second)
+	tr.expect(t, "first", second, time.Second)
+	tr.run(time.Second)
+	tr.offer(4*capacity, 8*time.Second)
+	for i := range 2 * capacity { // too many for the lane, so most are set aside
+		tr.lock(fmt.Sprint("job/", i), second, work, func(bool) {})
+	}
+	tr.run(600 * ms)
+	tr.expect(t, fmt.Sprint("job/", capacity), patience{}, time.Second)
+	served := 0
+	for range 200 { // most of these are turned away
+		tr.lock(fmt.Sprint("job/", capacity+1), second, work, func(ok bool) {
+			if ok {
+				served++
+			}
+		})
+		tr.run(7 * ms)
+	}
+	require.Positive(t, served)
 }
