@@ -8,9 +8,9 @@
 //   - The others wait in lanes, one for each kind of deadline. The lanes take turns (this file).
 //   - lane.go notices that a lane cannot serve all its callers in time. Only then are callers turned away.
 //
-// So a caller gets ErrOverloaded in two cases: its time ends while its request waits here ([Gate.Blame]), or its lane is
-// overloaded and full when it comes ([Full.TurnsAway]). A caller without a time limit always waits. (If callers queue
-// for the client's own processor before they get here, package mutex treats that like a full lane.)
+// So the gate gives a caller ErrOverloaded in two cases: its time ends while its request waits here ([Gate.Blame]), or its
+// lane is overloaded and full when it comes ([Full.TurnsAway]). A caller without a time limit always waits. A third case,
+// a client that is short of CPU time, is at the type door in package mutex.
 //
 // The package is pure, like package queue. Safety does not depend on it: it only delays requests.
 package gate
@@ -20,18 +20,18 @@ import "time"
 // Gate is the limit of one client. The zero value is ready to use.
 type Gate struct {
 	limit    limit
-	calls    int       // in flight
-	requests int       // those of them that are no releases
+	calls    int       // requests and releases in flight
+	requests int       // requests in flight
 	sent     time.Time // when the last request was sent
 
-	lanes    [lanes]lane
+	lanes    [Lanes]lane
 	turn     int     // the lane that was served last
 	admitted *Ticket // the one that Open is waking
 }
 
 // Need describes a caller for whom a request would be sent.
 type Need struct {
-	Urgent   bool      // the request keeps a place in line, or uses an answer that will soon be too old
+	Urgent   bool      // the process is next in line for the name, or has just seen that a name of its set is free
 	Since    time.Time // when the newest caller of its name came
 	Deadline time.Time // when the caller stops waiting for an answer; zero: never
 }
@@ -41,8 +41,8 @@ type Ticket struct {
 	// Wake is called by [Gate.Open] when the turn has come. It should call [Gate.Admit] again, which then succeeds once.
 	Wake func()
 
-	patient entry
-	newest  *entry // nil unless the ticket waits in two lanes; a pointer, since each held lock keeps its ticket
+	patient entry  // for the caller with the latest deadline
+	newest  *entry // for the caller who came last, if that needs another lane; a pointer keeps held locks small
 }
 
 // Admit reports whether a request may be sent now. If not, the ticket waits until it is woken, or until [Gate.Leave].
@@ -70,20 +70,17 @@ func (g *Gate) enter(now time.Time, t *Ticket, e *entry, need Need) bool {
 	}
 	e.from, e.deadline = later(need.Since, e.since), need.Deadline
 	to := need.lane(e.from)
-	if arrives {
-		e.lane = to
-	}
 	l := &g.lanes[to]
-	switch {
-	case arrives && l.queue.Len() == 0 && g.fits(now, e): // no waiting entry fits, or Open would have sent it
+	if arrives && l.queue.Len() == 0 && g.fits(now, l, e) { // it overtakes no entry that fits: Open has sent those
 		g.endOverload(now, l)
 		return true
-	case arrives, mustMove(e.lane, to), e.list == &g.lanes[e.lane].aside && !e.pressed(now):
+	}
+	revived := e.list == &g.lanes[e.lane].aside && !e.pressed(now) // by a new caller
+	if arrives || revived || mustMove(e.lane, to) {
 		e.lane = to
 		e.moveTo(&l.queue)
 		g.prolongOverload(now, l)
 	}
-	g.limit.heldBack = now
 	return false
 }
 
@@ -107,32 +104,32 @@ func (g *Gate) Open(now time.Time) {
 // next returns the entry whose turn it is, or nil if none fits. Those that were set aside get only the room that is
 // left, so a backlog delays no new caller when an overload has ended.
 func (g *Gate) next(now time.Time) *entry {
-	for i := range lanes {
-		lane := (g.turn + 1 + i) % lanes
-		if e := g.first(now, lane); e != nil && g.fits(now, e) {
-			g.turn = lane
+	for i := range Lanes {
+		turn := (g.turn + 1 + i) % Lanes
+		l := &g.lanes[turn]
+		if e := g.first(now, l); e != nil && g.fits(now, l, e) {
+			g.turn = turn
 			return e
 		}
 	}
-	for i := range g.lanes {
-		if last := g.lanes[i].aside.Back(); last != nil { // it has the most time left
-			if e := last.Value.(*entry); e.deadline.Sub(now) > g.limit.least && g.fits(now, e) {
-				return e
-			}
+	for i := range Lanes {
+		l := &g.lanes[i]
+		if last := l.aside.Back(); last != nil && g.fits(now, l, last.Value.(*entry)) { // it has the most time left
+			return last.Value.(*entry)
 		}
 	}
 	return nil
 }
 
-// fits reports whether one more request may be sent.
-func (g *Gate) fits(now time.Time, e *entry) bool {
+// fits reports whether there is room for the request of an entry in lane l.
+func (g *Gate) fits(now time.Time, l *lane, e *entry) bool {
 	switch {
-	case g.requests < g.limit.guess(now), g.idleFor(now) >= g.limit.target():
+	case g.requests < g.limit.guess(now), g.idleFor(now) >= g.limit.target(): // for the latter see UntilProbe
 		return true
-	case now.Before(g.lanes[e.lane].overloaded) && !e.deadline.IsZero() && g.requests >= g.limit.inTime(now, e.deadline):
+	case now.Before(l.overloaded) && !e.deadline.IsZero() && g.requests >= g.limit.inTime(now, e.deadline):
 		return false // only in an overload: before that, the rate may still be rising
 	}
-	return g.calls < g.limit.calls(now, e.deadline)
+	return g.calls < g.limit.allowed(now, e.deadline)
 }
 
 // idleFor returns for how long no request was sent or answered.
@@ -207,7 +204,7 @@ type Outcome uint8
 // The outcomes.
 const (
 	Granted Outcome = iota
-	Refused         // or a survey was answered
+	Refused         // also the answer to a survey, which reads which names of a set are free
 	Released
 	Unanswered // it was given up
 	Untimed    // its time says nothing about the load: an error, for example

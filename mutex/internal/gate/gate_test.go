@@ -90,8 +90,8 @@ func overloaded(t *testing.T) *rig {
 
 func TestOverloadedLaneServesOldEntriesLast(t *testing.T) {
 	r := overloaded(t)
-	require.Equal(t, []string{"new", "old", "oldest"}, r.open(900, 0))
 	require.Equal(t, Overload, r.Blame(at(900), r.tickets["hopeless"], true))
+	require.Equal(t, []string{"new", "old", "oldest", "hopeless"}, r.open(900, 0))
 	require.Equal(t, Elsewhere, r.Blame(at(900), r.tickets["old"], false))
 }
 
@@ -116,22 +116,11 @@ func TestOnlyAFullOverloadedLaneTurnsAway(t *testing.T) {
 func TestOverloadEndsWhenTheStoreHasCaughtUp(t *testing.T) {
 	r := overloaded(t)
 	r.open(900, 0)
-	r.Leave(r.tickets["hopeless"])
 	r.calls = 0
 	require.True(t, r.Admit(at(900), new(Ticket), limited(900), limited(900)))
 	r.calls = minCalls
 	r.wait(900, "a burst", limited(900))
 	require.False(t, r.turnsAway(900, time.Second))
-}
-
-func TestPatientCallerDoesNotProlongAnOverload(t *testing.T) {
-	r := full(t)
-	r.wait(0, "first", limited(0))
-	r.wait(0, "first", Need{Deadline: at(60_000)})
-	r.wait(59_000, "second", limited(59_000))
-	require.Empty(t, r.open(59_000, minCalls))
-	r.wait(59_000, "third", limited(59_000))
-	require.False(t, r.turnsAway(59_000, time.Second))
 }
 
 func TestEntryLeavesALaneThatItWouldBlock(t *testing.T) {
@@ -145,7 +134,7 @@ func TestEntryLeavesALaneThatItWouldBlock(t *testing.T) {
 	}
 }
 
-func calls(l *limit, n int) int { return l.calls(at(n), time.Time{}) }
+func calls(l *limit, n int) int { return l.allowed(at(n), time.Time{}) }
 
 func TestLimitFollowsARound(t *testing.T) {
 	for name, test := range map[string]struct {
@@ -154,8 +143,8 @@ func TestLimitFollowsARound(t *testing.T) {
 		took    time.Duration
 		calls   int
 	}{
-		"light load lowers nothing but the target": {false, 10, 10 * ms, 120},
-		"a quick store gets more":                  {false, 5000, 10 * ms, 600},
+		"light load lowers nothing":                {false, 10, 10 * ms, 300},
+		"a quick store gets more":                  {false, 5000, 10 * ms, 1500},
 		"a new delay is taken for the network":     {false, 500, 500 * ms, 550},
 		"so is a delay while the rate rises":       {true, 2000, 200 * ms, 1000},
 		"a delay at the same rate is a queue":      {true, 1000, 300 * ms, 210},

@@ -38,10 +38,11 @@ const (
 // By Little's law, a store that takes t for an answer while n calls are in flight does n/t calls a second. But a long t may be
 // a queue, which fewer calls would shorten, or a slow network, which needs more calls. One answer cannot tell. So the limit
 // assumes the network, and doubles while that changes the rate. If the rate stays the same, the store is at its capacity and
-// the rest is a queue. Only then does the limit fall, until the queue is short or the rate drops.
+// the rest is a queue. Only then does the limit fall, until the queue is short or the rate drops. It takes one such step
+// after each round of answers.
 type limit struct {
 	rate  float64       // calls a second, as of its last change; zero: there has been no answer
-	aim   time.Duration // the target time, before its bounds
+	aim   time.Duration // what the last round has chosen as the target; [limit.target] keeps it within bounds
 	least time.Duration // how long an answer takes without a queue: that of the quickest round
 
 	releases float64 // the share of the last round's calls that were releases, at most 0.5
@@ -51,11 +52,11 @@ type limit struct {
 	sums  [Released + 1]answers
 
 	ended    int           // the number of calls so far
-	heldBack time.Time     // when a request last had to wait at the gate
+	heldBack time.Time     // when the gate last sent a request that had waited
 	slow     time.Time     // when the store was last slow, or still had a backlog after that
 	latest   time.Duration // how long the last answer took
 	heard    time.Time     // when it came, or when an idle store got a call
-	silent   bool          // a request that was sent after that has been given up
+	silent   bool          // a request was given up, and no answer has come since it was sent
 	resumed  time.Time     // when the last stall ended
 }
 
@@ -75,14 +76,14 @@ func (l *limit) round() answers {
 	return slices.MaxFunc(l.sums[:], func(a, b answers) int { return cmp.Compare(a.took, b.took) })
 }
 
-// quick returns how long an answer takes in good weather. A request may have to wait for the statement before its own.
+// quick returns the longest time that is normal for an answer: the statement before its own, its own, and the Slack.
 func (l *limit) quick() time.Duration { return 2*l.least + Slack }
 
-// target returns how long an answer may take now.
+// target returns how long an answer may take now: at least quick, and longer while the limit assumes a slow network.
 func (l *limit) target() time.Duration { return min(max(l.aim, l.quick()), 2*l.least+maxSlack) }
 
-// calls returns how many calls may be in flight for a caller with this deadline.
-func (l *limit) calls(now, deadline time.Time) int {
+// allowed returns how many calls may be in flight for a caller with this deadline.
+func (l *limit) allowed(now, deadline time.Time) int {
 	if l.silent {
 		return minCalls
 	}
@@ -100,7 +101,8 @@ func (l *limit) calls(now, deadline time.Time) int {
 // spare returns how long the answer for a caller may take. That is the quickest answer, plus half of the remaining time.
 func (l *limit) spare(now, deadline time.Time) time.Duration { return deadline.Sub(now)/2 + l.least/2 }
 
-// inTime returns how many requests the store answers in a caller's spare time, if they have a queue of their own.
+// inTime returns how many requests the store answers in a caller's spare time. The SQL stores queue requests apart from
+// releases, so only the requests' share of the rate counts.
 func (l *limit) inTime(now, deadline time.Time) int {
 	return max(int(math.Ceil(l.rate*(1-l.releases)*l.spare(now, deadline).Seconds())), minCalls)
 }
@@ -160,9 +162,9 @@ func (l *limit) observe(now time.Time, c Call, outcome Outcome) {
 	}
 }
 
-// progress returns how many calls the store has done while c was in flight. In one queue these are the calls that were in
-// flight before it. They are fewer if c has overtaken those, as a quick release does. They are more if c has waited for a
-// locked row; the calls that have passed it count half, because their releases may have had a queue of their own.
+// progress returns how many calls the store has done while c was in flight. Usually these are the c.load calls that were in
+// flight when it was sent. Fewer have ended if c has overtaken some, as a quick release does. More have ended if c has waited
+// for a locked row; those count half, because the store may queue their releases apart from the requests.
 func (l *limit) progress(c Call) int {
 	ended := l.ended - c.ended
 	return min(max(c.load, ended/2), ended)
@@ -179,10 +181,10 @@ func (l *limit) conclude(now time.Time, rate float64, took time.Duration) {
 	}
 	switch {
 	case !backlog && took <= l.target(): // the store has had too little work to show what it can do
-		l.rate, l.aim = max(l.rate, rate), min(l.aim, 2*took+Slack)
-	case max(rate, l.rate) > 1.25*min(rate, l.rate): // no sign of a queue, or the limit has fallen too far
+		l.rate = max(l.rate, rate)
+	case max(rate, l.rate) > 1.25*min(rate, l.rate): // the rate has changed: no queue, or the limit has fallen too far
 		l.rate, l.aim = rate, 2*took+Slack
-	default: // the store is at its capacity; l.rate stays, so that a slow rise adds up to a change
-		l.slow, l.aim = now, min(l.target(), max(l.target()*7/10, took*6/10))
+	default: // the store is at its capacity, so shorten its queue; l.rate stays, so that a slow rise adds up to a change
+		l.slow, l.aim = now, l.target()*7/10
 	}
 }
