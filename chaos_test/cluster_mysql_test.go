@@ -96,19 +96,19 @@ func (m *mysqlCluster) cutOff(node int) survival {
 	return m.without(node, err, reconnect)
 }
 
-// without waits until the other nodes commit, after one was taken away with the result err. A group gets a few commits
-// through before it stalls, so the end of the slowest among the first ten counts.
+// without waits until the other nodes commit, after one was taken away with the result err. A group gets single commits
+// through while it stalls. So the stall ends with the last one that takes over a tenth as long as the slowest.
 func (m *mysqlCluster) without(node int, err error, bringBack func() error) survival {
 	require.NoError(m.t, err)
 	others := maps.Clone(m.pools)
 	delete(others, node)
 	var since time.Time
 	var slowest time.Duration
-	for range 10 {
+	for range 20 {
 		began := time.Now()
 		firstToCommit(m.t, others, mysqlChange)
-		if took := time.Since(began); took > slowest {
-			since, slowest = time.Now(), took
+		if took := time.Since(began); took > slowest/10 {
+			since, slowest = time.Now(), max(slowest, took)
 		}
 	}
 	return survival{since, func() {
