@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"net/url"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -203,6 +204,18 @@ func (s tenant) List(ctx context.Context, prefix string) iter.Seq2[store.Lease, 
 	return s.Store.List(ctx, "t/"+prefix)
 }
 
+// escaping is a wrapper after which the name of a record no longer contains [store.Records].
+type escaping struct{ *memory.Store }
+
+func (s escaping) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
+	c.Name = url.PathEscape(c.Name)
+	return s.Store.Acquire(ctx, c)
+}
+
+func (s escaping) List(ctx context.Context, prefix string) iter.Seq2[store.Lease, error] {
+	return s.Store.List(ctx, url.PathEscape(prefix))
+}
+
 func TestRecordsAreNeverListedAsLocksUnasked(t *testing.T) {
 	same := func(m *memory.Store) store.Store { return listsRecords{m} }
 	for name, c := range map[string]struct {
@@ -213,6 +226,7 @@ func TestRecordsAreNeverListedAsLocksUnasked(t *testing.T) {
 		"a store that lists them gets none": {same, nil, 1, 0},
 		"unless the program asks":           {same, WithHistory(time.Hour), 2, 1},
 		"a prefix does not reveal them":     {func(m *memory.Store) store.Store { return tenant{m} }, nil, 1, 1},
+		"escaped names are read again":      {func(m *memory.Store) store.Store { return escaping{m} }, WithHistory(time.Hour), 2, 1},
 		"a store may refuse their TTL": {func(m *memory.Store) store.Store {
 			return wire{m, func(c store.Claim, apply func()) error {
 				if c.TTL > 24*time.Hour {

@@ -167,7 +167,7 @@ func ReadAll(ctx context.Context, st store.Inspector, prefix string, most int) (
 
 // recordsOf returns all records of a job, in any order.
 func recordsOf(ctx context.Context, st store.Inspector, name string) ([]Run, error) {
-	byName, _, err := list(ctx, st, rowsOf(name), 1, func(job string) bool { return job == name })
+	byName, _, err := list(ctx, st, rowsOf(name), math.MaxInt, func(job string) bool { return job == name })
 	return byName[name], err
 }
 
@@ -179,8 +179,9 @@ func list(ctx context.Context, st store.Inspector, prefix string, most int, want
 		if err != nil {
 			return nil, false, err
 		}
-		if !strings.Contains(row.Name, store.Records) { // a wrapper may put a prefix before each name
-			break // this store does not know records
+		// A store that ignores the prefix would defeat the bound. Without one, read on: a wrapper may escape the names.
+		if most < math.MaxInt && !strings.Contains(row.Name, store.Records) {
+			break
 		}
 		if r, ok := parse(row); ok && wanted(r.Name) {
 			if more = byName[r.Name] == nil && len(byName) == most; more {
