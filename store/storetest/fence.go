@@ -68,10 +68,7 @@ var fenceCases = []testCase{
 		next, answer := claim("job", long), make(chan error, 1)
 		ctx, cancel := context.WithCancel(s.Context())
 		defer cancel()
-		go func() {
-			_, err := other.Acquire(ctx, next)
-			answer <- err
-		}()
+		go func() { answer <- errorOf(other.Acquire(ctx, next)) }()
 		select {
 		case err := <-answer:
 			if err == nil {

@@ -82,8 +82,7 @@ func (s *suite) apart(names []string) {
 	claims := make([]store.Claim, len(names))
 	for i, name := range names {
 		claims[i] = claim(name, long)
-		l := s.grant(claims[i])
-		require.Equal(s, name, l.Name, ruleNameExact)
+		require.Equal(s, name, s.grant(claims[i]).Name, ruleNameExact)
 	}
 	for i, r := range s.renewAll(claims) {
 		require.NoError(s, r.Err, "%s: %q", ruleNameExact, names[i])

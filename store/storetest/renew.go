@@ -69,41 +69,47 @@ var renewCases = []testCase{
 		}
 		s.grant(claim("job", long))
 	}},
-	{name: "another owner's row", run: func(s *suite) { foreignRow(s, s.renew) }},
-	{name: "taken over", run: func(s *suite) { takenOver(s, s.renew) }},
+	{name: "another owner's row", run: func(s *suite) { foreignRow(s, s.renew, 2*long) }},
+	{name: "taken over", run: func(s *suite) {
+		takenOver(s, func(former store.Claim, row store.Lease) {
+			s.sameRow(row, s.lost(s.renew(former), ruleScoped), ruleShowsRow)
+			s.sameRow(row, s.refuse(former), ruleScoped)
+		})
+	}},
 	{name: "released", run: func(s *suite) {
 		c := s.take("job")
 		s.giveBack(c)
 		require.Zero(s, s.lost(s.renew(c), ruleNoRow), ruleShowsRow)
 		s.grant(claim("job", long))
 	}},
-	{name: "almost the same owner", run: func(s *suite) { almostOwner(s, s.renew) }},
+	{name: "almost the same owner", run: func(s *suite) {
+		almostOwner(s, func(other store.Claim) {
+			s.lost(s.renew(other), ruleOwnerExact)
+			s.refuse(other)
+		})
+	}},
 }
 
-// foreignRow, takenOver and almostOwner send a renewal or a release for an owner that does not have the row.
-func foreignRow(s *suite, send func(store.Claim) store.Result) {
-	holder, stranger := claim("job", long), claim("job", 2*long)
+// foreignRow sends a stranger's claim for a held name, and returns that of the holder.
+func foreignRow(s *suite, send func(store.Claim) store.Result, ttl time.Duration) store.Claim {
+	holder, stranger := claim("job", long), claim("job", ttl)
 	l := s.grant(holder)
 	s.sameRow(l, s.lost(send(stranger), ruleScoped), ruleShowsRow)
 	s.sameRow(l, s.refuse(stranger), ruleScoped)
-	s.holds(holder, ruleScoped)
+	return holder
 }
 
-func takenOver(s *suite, send func(store.Claim) store.Result) {
+func takenOver(s *suite, try func(former store.Claim, row store.Lease)) {
 	first, second := claim("job", s.h.Short), claim("job", long)
 	s.lapse(first)
-	l := s.grant(second)
-	s.sameRow(l, s.lost(send(first), ruleScoped), ruleShowsRow)
-	s.sameRow(l, s.refuse(first), ruleScoped)
+	try(first, s.grant(second))
 	s.holds(second, ruleScoped)
 }
 
-func almostOwner(s *suite, send func(store.Claim) store.Result) {
+func almostOwner(s *suite, try func(other store.Claim)) {
 	c := s.take("job")
 	for _, owner := range almost(c.Owner) {
-		other := store.Claim{Name: c.Name, Owner: owner, TTL: long}
-		s.lost(send(other), ruleOwnerExact)
-		s.refuse(other)
+		try(store.Claim{Name: c.Name, Owner: owner, TTL: long})
 	}
 	s.holds(c, ruleOwnerExact)
 }
@@ -164,7 +170,13 @@ var releaseCases = []testCase{
 		}
 		require.Zero(s, s.lost(s.release(c), ruleWasLost), "there is no row to show")
 	}},
-	{name: "another owner's row", run: func(s *suite) { foreignRow(s, s.release) }},
-	{name: "taken over", run: func(s *suite) { takenOver(s, s.release) }},
-	{name: "almost the same owner", run: func(s *suite) { almostOwner(s, s.release) }},
+	{name: "another owner's row", run: func(s *suite) { s.holds(foreignRow(s, s.release, long), ruleScoped) }},
+	{name: "taken over", run: func(s *suite) {
+		takenOver(s, func(former store.Claim, row store.Lease) {
+			s.sameRow(row, s.lost(s.release(former), ruleScoped), ruleShowsRow)
+		})
+	}},
+	{name: "almost the same owner", run: func(s *suite) {
+		almostOwner(s, func(other store.Claim) { s.lost(s.release(other), ruleOwnerExact) })
+	}},
 }

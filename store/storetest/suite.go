@@ -119,8 +119,7 @@ func (s *suite) refuse(c store.Claim) store.Lease {
 // refuseBy sends a claim for a name that another owner holds. It returns the lease in the refusal.
 func (s *suite) refuseBy(st store.Store, c store.Claim) store.Lease {
 	s.Helper()
-	_, err := st.Acquire(s.Context(), c)
-	shown := s.held(err, ruleRefused)
+	shown := s.held(errorOf(st.Acquire(s.Context(), c)), ruleRefused)
 	require.NotEqual(s, c.Owner, shown.Owner, ruleShowsHolder)
 	return shown
 }

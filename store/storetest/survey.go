@@ -49,8 +49,7 @@ var surveyCases = []testCase{
 	}},
 	{name: "invalid names", run: func(s *suite) {
 		for _, names := range [][]string{{"job", ""}, {store.Place("job")}, slices.Repeat([]string{"job"}, store.MaxSurvey+1)} {
-			_, err := s.surveyor().Survey(s.Context(), names)
-			s.class(err, store.ErrInvalid, ruleValidated)
+			s.class(errorOf(s.surveyor().Survey(s.Context(), names)), store.ErrInvalid, ruleValidated)
 		}
 	}},
 	{name: "a reserved name is not free", needs: queuer | exact, run: func(s *suite) {

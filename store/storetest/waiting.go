@@ -23,6 +23,7 @@ const (
 	ruleKept     = "rule S15: a claim renews its own place"
 	rulePauses   = "rule S16: a refusal says whether a waiting claim is next, or when it should ask again"
 	ruleUnseen   = "rule S16: Get and List leave places out"
+	ruleInLine   = "NextInLine returns the live places of these names"
 )
 
 // waitingCases check rules S14 to S16.
@@ -143,15 +144,14 @@ var waitingCases = []testCase{
 			s.Skip("the store is not a store.LineInspector")
 		}
 		for _, name := range []string{"job é", strings.Repeat("j", 200)} {
-			holder, next := claim(name, long), waiter(time.Minute)
-			next.Name = name
-			s.grant(holder)
+			next := waiter(time.Minute)
+			next.Name = s.take(name).Name
 			placed := s.next(next, ruleNext)
 			places, err := line.NextInLine(s.Context(), []string{name, "job è"})
-			require.NoError(s, err, ruleNextInLine)
+			require.NoError(s, err, ruleInLine)
 			if _, now := s.ask(claim(name, long), ruleNext); now.Sub(placed) < store.PlaceRenew { // else it may have expired
-				require.Len(s, places, 1, ruleNextInLine)
-				require.Equal(s, next.Owner, places[name].Owner, ruleNextInLine)
+				require.Len(s, places, 1, ruleInLine)
+				require.Equal(s, next.Owner, places[name].Owner, ruleInLine)
 			}
 		}
 	}},
@@ -199,8 +199,7 @@ func (s *suite) notNext(c store.Claim, rule string) time.Time {
 // reserve releases a name while a claim is next. It returns when the claim took the place.
 func (s *suite) reserve(next store.Claim) (taken time.Time) {
 	s.Helper()
-	holder := claim(next.Name, long)
-	s.grant(holder)
+	holder := s.take(next.Name)
 	taken = s.next(next, ruleNext)
 	s.giveBack(holder)
 	return taken
@@ -231,8 +230,6 @@ func (s *suite) leave(c store.Claim) store.Result {
 	s.Helper()
 	return s.release(store.Claim{Name: store.Place(c.Name), Owner: c.Owner})
 }
-
-const ruleNextInLine = "NextInLine returns the live places of these names"
 
 const ruleNotified = "rule S19: a release is reported to the listeners of the store that is next in line for the name"
 
@@ -270,11 +267,9 @@ var listenCases = []testCase{
 		for i, st := range s.clients() {
 			reported := false
 			for try := 0; try < 10 && !reported; try++ { // on a slow machine the place may expire before the release
-				holder, next := claim(fmt.Sprint("job ", i), long), waiter(time.Minute)
+				holder, next := s.take(fmt.Sprint("job ", i)), waiter(time.Minute)
 				next.Name = holder.Name
-				s.grant(holder)
-				_, err := st.Acquire(s.Context(), next)
-				s.held(err, ruleNext)
+				s.held(errorOf(st.Acquire(s.Context(), next)), ruleNext)
 				s.giveBack(holder)
 				for name, ok := hear(heard[i], time.Second); ok; name, ok = hear(heard[i], time.Second) {
 					require.NotEqual(s, quiet.Name, name, ruleNotified)
