@@ -138,7 +138,7 @@ type Row struct {
 
 // Write writes the chart as an SVG file.
 func (r Rows) Write(w io.Writer) error {
-	const height, thick, gap = 26, 15, 12
+	const height, gap = 26, 12
 	least, most, labels, texts := math.Inf(1), math.Inf(-1), 0, 0
 	for _, row := range r.Rows {
 		if row.Colour == "" {

@@ -12,6 +12,18 @@ import (
 	"github.com/aaravsoft/leasehold/store/storetest"
 )
 
+// The conformance suite would skip the cases of an ability that is missing.
+var _ interface {
+	store.Store
+	store.Queuer
+	store.Passer
+	store.Notifier
+	store.Surveyor
+	store.Finisher
+	store.Fencer
+	store.Inspector
+} = (*memory.Store)(nil)
+
 func TestConformanceInBubble(t *testing.T) {
 	storetest.Run(t, storetest.Harness{
 		Surveys:   true,
