@@ -1,11 +1,13 @@
 package postgres_test
 
 import (
+	"fmt"
 	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
@@ -79,9 +81,29 @@ func TestStoreFollowsAFailoverWhileTheOldPrimaryAcceptsLogins(t *testing.T) {
 	require.True(t, finding(t, s, "host "+old.Address()).Problem, "there are two primaries")
 }
 
-func TestClusterConformance(t *testing.T) {
+func TestCluster(t *testing.T) {
 	pace.Cluster(t)
 	a := pgtest.Start(t, "synchronous_standby_names = 'ANY 1 (b, c)'")
 	dsn := withHosts(a.Standby(t, "b", "").Address(), a.Standby(t, "c", "").Address(), a.Address())
-	conforms(t, storetest.Harness{Rounds: 5, Exact: true}, func(t *testing.T) home { return stopped(t, dsn) })
+	t.Run("conformance", func(t *testing.T) {
+		conforms(t, storetest.Harness{Rounds: 5, Exact: true}, func(t *testing.T) home { return stopped(t, dsn) })
+	})
+	t.Run("a transaction that was overtaken fails its fence", func(t *testing.T) {
+		h := stopped(t, dsn)
+		holder, taker := ready(t, h.dsn, h.cfg), ready(t, h.dsn, h.cfg)
+		conn, err := pgx.Connect(t.Context(), h.dsn)
+		require.NoError(t, err)
+		defer conn.Close(t.Context())
+		for i := range 200 {
+			grant, err := holder.Acquire(t.Context(), claim(fmt.Sprint("job", i), time.Minute))
+			require.NoError(t, err)
+			tx, err := conn.Begin(t.Context())
+			require.NoError(t, err)
+			step(t, h, time.Hour)
+			_, err = taker.Acquire(t.Context(), claim(grant.Name, time.Minute))
+			require.NoError(t, err)
+			require.ErrorIs(t, holder.Fence(t.Context(), tx, grant), store.ErrLost)
+			require.NoError(t, tx.Rollback(t.Context()))
+		}
+	})
 }
