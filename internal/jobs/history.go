@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -124,7 +123,7 @@ func Read(ctx context.Context, st store.Inspector, name string, unwritten ...Run
 
 // ReadSlots is Read for all slots of a semaphore together. A plain job is a semaphore with one slot.
 func ReadSlots(ctx context.Context, st store.Inspector, name string) (History, error) {
-	bySlot, _, err := list(ctx, st, rowsFrom(name)+" ", math.MaxInt, func(slot string) bool { return humanize.SlotNumber(name, slot) > 0 })
+	bySlot, _, err := list(ctx, st, rowsFrom(name)+" ", noLimit, func(slot string) bool { return humanize.SlotNumber(name, slot) > 0 })
 	if err != nil {
 		return nil, err
 	}
@@ -167,9 +166,12 @@ func ReadAll(ctx context.Context, st store.Inspector, prefix string, most int) (
 
 // recordsOf returns all records of a job, in any order.
 func recordsOf(ctx context.Context, st store.Inspector, name string) ([]Run, error) {
-	byName, _, err := list(ctx, st, rowsOf(name), math.MaxInt, func(job string) bool { return job == name })
+	byName, _, err := list(ctx, st, rowsOf(name), noLimit, func(job string) bool { return job == name })
 	return byName[name], err
 }
+
+// noLimit is for the records of one job and its slots.
+const noLimit = -1
 
 // list returns the records below a prefix of rows, for the first jobs that are wanted. more says that there are more
 // than most.
@@ -179,9 +181,8 @@ func list(ctx context.Context, st store.Inspector, prefix string, most int, want
 		if err != nil {
 			return nil, false, err
 		}
-		// A store that ignores the prefix would defeat the bound. Without one, read on: a wrapper may escape the names.
-		if most < math.MaxInt && !strings.Contains(row.Name, store.Records) {
-			break
+		if most != noLimit && !strings.Contains(row.Name, store.Records) {
+			break // this store does not know records; those of a single job are read even if a wrapper escapes their names
 		}
 		if r, ok := parse(row); ok && wanted(r.Name) {
 			if more = byName[r.Name] == nil && len(byName) == most; more {
