@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
+	"runtime/debug"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -43,6 +45,9 @@ func TestHeldLockNeedsLittleMemory(t *testing.T) {
 }
 
 func TestFreeNameNeedsFewAllocations(t *testing.T) {
+	if build, ok := debug.ReadBuildInfo(); ok && slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		t.Skip("the race detector adds allocations")
+	}
 	locks, err := mutex.New(memory.New(), mutex.Config{Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	request, cancel := context.WithTimeout(t.Context(), time.Hour)
