@@ -17,7 +17,6 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine/sqlerr"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
-	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
@@ -358,7 +357,7 @@ func TestSharedStatementsKeepTheLine(t *testing.T) {
 
 // TestThousandsOfUnlocksAtOnce uses a server that could release only 250 locks one by one in the time that Unlock has.
 func TestThousandsOfUnlocksAtOnce(t *testing.T) {
-	n := pace.Size(1000, 200)
+	n := 1000
 	if *handlersTable {
 		n = 10_000
 	}
@@ -373,7 +372,7 @@ func TestThousandsOfUnlocksAtOnce(t *testing.T) {
 				guards[i] = g
 			})
 			atOnce(n, func(i int) { assert.NoError(t, guards[i].Unlock()) })
-			assert.Less(t, int(r.sim.Node.Work().Sub(before).Commits), max(n, 1000)/50)
+			assert.Less(t, int(r.sim.Node.Work().Sub(before).Commits), n/50)
 		})
 	}
 }
