@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/user"
 	"strconv"
+	"sync"
 	"syscall"
 )
 
@@ -14,7 +15,7 @@ import (
 var usualFolders = []string{"/usr/lib/postgresql/*/bin", "/usr/pgsql-*/bin", "/opt/homebrew/opt/postgresql@*/bin", "/usr/local/opt/postgresql@*/bin"}
 
 // account returns the user for the server. That is this user, except for root: PostgreSQL refuses to run as root.
-func account() (*syscall.Credential, error) {
+var account = sync.OnceValues(func() (*syscall.Credential, error) {
 	if os.Getuid() != 0 {
 		return nil, nil //nolint:nilnil // nil means this user
 	}
@@ -31,7 +32,7 @@ func account() (*syscall.Credential, error) {
 		return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}, nil
 	}
 	return nil, errors.New("PostgreSQL refuses to run as root, and there is no user postgres or nobody")
-}
+})
 
 // attributes let a program run as the server's user, where Ctrl-C in the terminal does not stop it.
 func attributes() (*syscall.SysProcAttr, error) {

@@ -66,7 +66,7 @@ func create(more []string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := run("initdb", "-D", s.data, "--no-sync", "--no-locale", "-E", "UTF8", "-U", "postgres", "-A", "trust"); err != nil {
+	if err := copyTemplate(s.data); err != nil {
 		return nil, err
 	}
 	if err := s.configure(settings + systemSettings + strings.Join(more, "\n")); err != nil {
