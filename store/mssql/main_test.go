@@ -1,6 +1,7 @@
 package mssql_test
 
 import (
+	"runtime/debug"
 	"testing"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
@@ -8,5 +9,6 @@ import (
 
 func TestMain(m *testing.M) {
 	pace.Overlap()
+	debug.SetGCPercent(400) // the simulator makes much garbage, and keeps little
 	m.Run()
 }

@@ -3,6 +3,7 @@ package tds
 import (
 	"encoding/binary"
 	"unicode/utf16"
+	"unicode/utf8"
 )
 
 // decoder reads the fields of a message. After a missing field it returns zeros, and keeps the error.
@@ -61,11 +62,15 @@ func (d *decoder) bVarChar() string { return decodeUTF16(d.take(2 * int(d.uint8(
 
 // decodeUTF16 decodes UTF-16LE. A lone surrogate becomes U+FFFD, and an odd last byte is ignored.
 func decodeUTF16(b []byte) string {
+	ascii := make([]byte, 0, len(b)/2) // most texts are long statements, and have nothing else
+	for ; len(b) >= 2 && b[0] < utf8.RuneSelf && b[1] == 0; b = b[2:] {
+		ascii = append(ascii, b[0])
+	}
 	units := make([]uint16, len(b)/2)
 	for i := range units {
 		units[i] = binary.LittleEndian.Uint16(b[2*i:])
 	}
-	return string(utf16.Decode(units))
+	return string(ascii) + string(utf16.Decode(units))
 }
 
 func appendUTF16(b []byte, s string) []byte {

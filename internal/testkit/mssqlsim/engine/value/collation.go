@@ -4,13 +4,15 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf16"
+	"unicode/utf8"
 )
 
 // Collation says which strings are equal and how they are ordered. Every collation ignores blanks at the end (ANSI
 // padding).
 type Collation struct {
-	Name string
-	fold func(string) []uint16
+	Name   string
+	fold   func(string) []uint16
+	binary bool
 }
 
 // DefaultCollation is the default collation of a database.
@@ -28,7 +30,7 @@ func FindCollation(name string) (Collation, bool) {
 	}
 	for _, known := range []string{BinaryCollation, "Latin1_General_BIN2"} {
 		if strings.EqualFold(name, known) {
-			return Collation{Name: known, fold: units}, true
+			return Collation{Name: known, fold: units, binary: true}, true
 		}
 	}
 	return Collation{}, false
@@ -72,6 +74,12 @@ func foldWords(s string) []uint16 {
 
 // Compare returns a negative number, 0 or a positive number.
 func (c Collation) Compare(a, b string) int {
+	// A scan compares each key, so ASCII is not converted: its bytes are its units.
+	for ; c.binary && a != "" && b != "" && a[0]|b[0] < utf8.RuneSelf; a, b = a[1:], b[1:] {
+		if a[0] != b[0] {
+			return int(a[0]) - int(b[0])
+		}
+	}
 	x, y := c.fold(a), c.fold(b)
 	for i := range max(len(x), len(y)) {
 		u, v := padded(x, i), padded(y, i)
