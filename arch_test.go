@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -29,11 +30,16 @@ type pkg struct {
 	XTestImports         []string
 }
 
+// listing describes the packages of the module.
+var listing = sync.OnceValues(func() ([]byte, error) {
+	cmd := exec.Command("go", "list", "-json=ImportPath,Dir,Doc,GoFiles,Imports,TestImports,XTestImports", "./...")
+	cmd.Stderr = os.Stderr
+	return cmd.Output()
+})
+
 func packages(t *testing.T) []pkg {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", "list", "-json=ImportPath,Dir,Doc,GoFiles,Imports,TestImports,XTestImports", "./...")
-	cmd.Stderr = os.Stderr
-	out, err := cmd.Output()
+	out, err := listing()
 	require.NoError(t, err)
 	var all []pkg
 	for dec := json.NewDecoder(strings.NewReader(string(out))); dec.More(); {

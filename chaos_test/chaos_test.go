@@ -18,6 +18,7 @@ import (
 	"github.com/aaravsoft/leasehold/chaos_test/check"
 	"github.com/aaravsoft/leasehold/chaos_test/history"
 	"github.com/aaravsoft/leasehold/chaos_test/timeline"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store/memory"
 )
@@ -117,7 +118,7 @@ func TestOneNode(t *testing.T) {
 // one worker to the next.
 func TestPassingOn(t *testing.T) {
 	passed := 0
-	for seed := *seedFlag; seed < *seedFlag+uint64(*seedsFlag); seed++ {
+	for seed := *seedFlag; until(passed > 0, seed); seed++ {
 		p := usual()
 		p.clients, p.workers, p.names, p.burst, p.work = 2, 4, 1, 0, 0.005
 		p.duration, p.quiet = p.duration/4, 300*time.Millisecond
@@ -131,7 +132,7 @@ func TestPassingOn(t *testing.T) {
 // TestClockStep moves the store's clock ahead by more than the margin. Then two holders are possible, as documented.
 func TestClockStep(t *testing.T) {
 	var longest time.Duration
-	for seed := *seedFlag; seed < *seedFlag+uint64(*seedsFlag); seed++ {
+	for seed := *seedFlag; until(longest > 0, seed); seed++ {
 		p := usual()
 		p.quiet, p.work = 300*time.Millisecond, 2
 		h, l := inBubble(t, p, seed, func() topology {
@@ -191,13 +192,30 @@ func draw(t *testing.T, title string, h history.History, found []check.Violation
 	t.Logf("drawn in %s: %s", file, title)
 }
 
+// fewest returns how many seeds run in any case: all that were asked for, and otherwise three outside a full run.
+func fewest() int {
+	n := pace.Scale(*seedsFlag, 3)
+	flag.Visit(func(f *flag.Flag) {
+		if f.Name == "chaos.seeds" {
+			n = *seedsFlag
+		}
+	})
+	return n
+}
+
+// until reports whether to run a seed. A test that has not yet seen what it waits for gets all seeds, also in a short run.
+func until(seen bool, seed uint64) bool {
+	n := int(seed - *seedFlag)
+	return n < fewest() || !seen && n < *seedsFlag
+}
+
 // patience limits the additional seeds for rare branches, as a multiple of the requested seeds.
 const patience = 10
 
-// more reports whether to run another seed: until the requested number is reached, and each branch has occurred.
+// more reports whether to run another seed: until the fewest have run, and each branch has occurred.
 func more(seed uint64, branches []map[string]int, never ...string) bool {
 	n := int(seed - *seedFlag)
-	return n < *seedsFlag || *seedsFlag > 1 && n < *seedsFlag*patience && len(missing(branches, never)) > 0
+	return n < fewest() || *seedsFlag > 1 && n < *seedsFlag*patience && len(missing(branches, never)) > 0
 }
 
 // missing returns the branches that have not occurred, except those that cannot occur on a topology.

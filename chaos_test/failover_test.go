@@ -43,7 +43,7 @@ func TestGroup(t *testing.T) {
 	})
 	t.Run("not confirmed: two holders are possible for the time of the split, plus the old holder's trust", func(t *testing.T) {
 		var longest time.Duration
-		for seed := *seedFlag; seed < *seedFlag+uint64(*seedsFlag); seed++ {
+		for seed := *seedFlag; until(longest > 0, seed); seed++ {
 			p := failovers()
 			h, l := inBubble(t, p, seed, func() topology { return newGroup(unconfirmed, seed, p.clients) })
 			for _, v := range check.Overlaps(h, 0) {
@@ -70,7 +70,7 @@ var confirmations = []struct {
 }
 
 func TestConfirmations(t *testing.T) {
-	pace.Long(t)
+	pace.Once(t)
 	for _, v := range confirmations {
 		t.Run(string(v.flaw), func(t *testing.T) {
 			huntFor(t, v.flaw, v.caught, func(seed uint64) (history.History, profile, limits) {

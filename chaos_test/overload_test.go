@@ -83,7 +83,7 @@ func TestOverload(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			shed := false
-			for n := 0; n < (*seedsFlag+4)/5 || !shed && n < 50; n++ {
+			for n := 0; n < (fewest()+4)/5 || !shed && n < 50; n++ {
 				seed := *seedFlag + uint64(n)
 				h, l := inBubble(t, p, seed, func() topology { return open(seed) })
 				report(t, command("TestOverload/"+name, usual(), seed), h, judge(t, h, p, l))

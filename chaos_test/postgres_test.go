@@ -24,7 +24,7 @@ import (
 var onPostgres = []place{
 	{name: "one server", burst: 12, open: postgresOf(pgCluster{nodes: 1})},
 	{name: "synchronous, confirmed", long: true, burst: 12, open: postgresOf(pgCluster{nodes: 3, synchronous: true, confirm: true}), quiet: time.Second},
-	{name: "asynchronous, confirmed", burst: 12, open: postgresOf(pgCluster{nodes: 2, confirm: true}), quiet: time.Second},
+	{name: "asynchronous, confirmed", long: true, burst: 12, open: postgresOf(pgCluster{nodes: 2, confirm: true}), quiet: time.Second},
 	{name: "asynchronous, not confirmed", long: true, burst: 12, open: postgresOf(pgCluster{nodes: 2}), quiet: time.Second / 2},
 }
 

@@ -49,7 +49,7 @@ type realRun struct {
 
 func TestSQL(t *testing.T) {
 	t.Parallel() // with the processes, because both mostly wait
-	realTime(t, onSQL, 2, 8)
+	realTime(t, onSQL, pace.Scale(2, 1), 8)
 }
 
 // requireShared checks that grants and releases have shared statements.
@@ -112,7 +112,7 @@ func largestCrowd(h history.History, op string) (most int) {
 }
 
 // realTime runs several runs at the same time, because they mostly wait. It checks them afterwards, because that would
-// take processors away from timers. short is the number of seeds with -short.
+// take processors away from timers. short is the number of seeds without -chaos.duration.
 func realTime(t *testing.T, on []place, short, together int) {
 	p, seeds := inRealTime(), *seedsFlag
 	if *durationFlag == 0 {

@@ -36,6 +36,7 @@ func TestSQLiteFileOpensWhole(t *testing.T) {
 }
 
 func TestPostgresTableOpensWhole(t *testing.T) {
+	t.Parallel() // two servers start at once
 	forEachRelease(t, "postgres.sql", func(t *testing.T, file string) {
 		dsn := pgtest.Shared(t)
 		db := connect(t, "pgx", dsn)
@@ -50,6 +51,7 @@ func TestPostgresTableOpensWhole(t *testing.T) {
 }
 
 func TestMySQLTableOpensWhole(t *testing.T) {
+	t.Parallel()
 	forEachRelease(t, "mysql.sql", func(t *testing.T, file string) {
 		server := mysqltest.Shared(t)
 		dsn := mysqltest.DSN(server.Address(), server.Database(t))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/breaker"
@@ -28,7 +29,10 @@ func forEachRelease(t *testing.T, name string, test func(t *testing.T, file stri
 	}
 }
 
-func TestEveryExportedNameStillWorks(t *testing.T) { forEachRelease(t, "api.go", runProgram) }
+func TestEveryExportedNameStillWorks(t *testing.T) {
+	pace.Long(t) // each program takes five seconds to build. A plain run has TestExportedNames
+	forEachRelease(t, "api.go", runProgram)
+}
 
 func TestProgramStillGetsTheSameResults(t *testing.T) { forEachRelease(t, "program.go", runProgram) }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/limits"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -300,7 +301,7 @@ func TestPlanKeepsItsPromisesWhateverHappens(t *testing.T) {
 }
 
 func TestPlanBoundsTheRounds(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range pace.Scale[uint64](20, 5) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			m := newModel(t, seed)
 			m.stable = true

@@ -13,6 +13,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	"github.com/aaravsoft/leasehold/internal/testkit/goroutines"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -264,7 +265,7 @@ func TestNothingIsLeft(t *testing.T) {
 			round(t, r, c)
 			synctest.Wait()
 			before := goroutines.Bubble()
-			for range 1000 {
+			for range pace.Scale(1000, 200) {
 				round(t, r, c)
 			}
 			r.settle(c)
@@ -306,7 +307,7 @@ func TestManyGuards(t *testing.T) {
 	bubble(t, "a short lease does not increase the renewals of long ones", func(t *testing.T) {
 		r := newRig(t)
 		c := r.client(Config{TTL: 30 * time.Second})
-		for n := range 3000 {
+		for n := range pace.Scale(3000, 600) { // more than one batch
 			mustKeep(t, mustLock(t, c, nth(n)))
 		}
 		short := mustLock(t, c, "short", WithTTL(200*time.Millisecond))

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/clock"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
 )
@@ -146,7 +147,7 @@ func TestSlowStore(t *testing.T) {
 			timing := c.cfg.timing(c.cfg.TTL)
 			st.trip = min(timing.trust()/7, 9*time.Second) - time.Millisecond
 			g := mustLock(t, c, "job")
-			for range 50 {
+			for range pace.Scale(50, 10) {
 				time.Sleep(timing.ttl)
 				require.NoError(t, g.Err())
 			}

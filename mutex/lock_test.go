@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -176,7 +177,7 @@ func TestLock(t *testing.T) {
 	bubble(t, "Lock returns either a guard or an error", func(t *testing.T) {
 		r := newRig(t)
 		c := r.client(three())
-		for range 5000 {
+		for range pace.Scale(5000, 500) {
 			r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Delay: 10 * time.Millisecond})
 			ctx, cancel := context.WithCancel(t.Context())
 			stop := time.AfterFunc(rand.N(20*time.Millisecond), cancel)

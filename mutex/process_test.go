@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/freeze"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/sqlite"
@@ -75,7 +76,13 @@ func openT(t *testing.T, dir string, cfg mutex.Config) (*sqlite.Store, *mutex.Cl
 	return st, locks
 }
 
-const countFor = 5 * time.Second
+// countFor is how long each process counts. It keeps two cores busy.
+func countFor() time.Duration {
+	if pace.Full() {
+		return 5 * time.Second
+	}
+	return 2 * time.Second
+}
 
 // countRole acquires the lock repeatedly. It creates a file while it holds the lock. If the file exists already,
 // another process holds the lock too.
@@ -91,7 +98,7 @@ func countRole(dir string) error {
 	}
 	defer tokens.Close()
 	inside := filepath.Join(dir, "inside")
-	for end := time.Now().Add(countFor); time.Now().Before(end); {
+	for end := time.Now().Add(countFor()); time.Now().Before(end); {
 		err := locks.Do(context.Background(), "count", func(ctx context.Context) error {
 			f, err := os.OpenFile(inside, os.O_CREATE|os.O_EXCL, 0o600)
 			if err != nil {

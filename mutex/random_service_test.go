@@ -23,11 +23,7 @@ import (
 // At first calls to the store fail, hang and lose their answers. Holders always exclude each other, and the calls are bounded.
 // When the faults are over, nobody starves, and no free name stays unnoticed.
 func TestRandomHistoriesServeEverybody(t *testing.T) {
-	seeds := uint64(4)
-	if pace.Full() {
-		seeds = 30
-	}
-	for seed := range seeds {
+	for seed := range pace.Scale[uint64](30, 2) { // one seed for each number of readers
 		bubble(t, fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			h := mixedUse{holds: map[*hold]bool{}, waits: map[*wish]bool{}, readers: []int{2, 17}[seed%2]}
 			h.t, h.mem, h.start, h.rng = t, memory.New(), time.Now(), rand.New(rand.NewPCG(seed, 1))

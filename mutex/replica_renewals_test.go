@@ -13,6 +13,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
 )
@@ -166,7 +167,7 @@ func TestConfirmedRenewals(t *testing.T) {
 		a := r.client(Config{TTL: 30 * time.Second, Renew: 300 * time.Millisecond})
 		g := mustLock(t, a, "job")
 		r.set(func() { r.lag = 18 * time.Second })
-		time.Sleep(5 * time.Minute)
+		time.Sleep(pace.Scale(5*time.Minute, 90*time.Second))
 		require.NoError(t, g.Err())
 		require.NoError(t, g.Unlock())
 	})

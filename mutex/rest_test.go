@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
@@ -60,7 +61,7 @@ func TestStandbyRestsAndKeepsItsTurn(t *testing.T) {
 		{2, nil, 16 + 61, time.Second},
 		{20, nil, 16 + 61, time.Second},
 	} {
-		for seed := range uint64(3) {
+		for seed := range pace.Scale[uint64](3, 1) {
 			t.Run(fmt.Sprintf("%d slots, deaf %v, seed %d", c.slots, c.listen != nil, seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					random, mem := rand.New(rand.NewPCG(seed, 0)), memory.New()

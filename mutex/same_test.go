@@ -17,7 +17,7 @@ func TestSetsBehaveAsNamesDo(t *testing.T) {
 		t.Run(name, test)
 	}
 	t.Run("Waiting", func(t *testing.T) {
-		pace.Long(t)
+		pace.Once(t)
 		TestWaiting(t)
 	})
 }

@@ -43,12 +43,7 @@ func seeds(usual uint64) (all []uint64) {
 
 func TestInFakeTime(t *testing.T) {
 	t.Parallel() // with the real servers
-	usual, full := uint64(100), pace.Full() && !testing.Short()
-	if full {
-		usual = 400
-	} else if testing.Short() {
-		usual = 30
-	}
+	usual, full := pace.Scale[uint64](400, 30), pace.Full() && !testing.Short()
 	tested := tally{}
 	for _, seed := range seeds(usual) {
 		var r *run
@@ -75,9 +70,7 @@ const batch = 10
 // onServers runs seeds in batches. All seeds of a batch see the same failover.
 func onServers(t *testing.T, open func(t *testing.T, nodes int) site) {
 	if *seedsFlag == 0 {
-		if pace.Long(t); testing.Short() {
-			t.Skip("slow")
-		}
+		pace.Once(t)
 	}
 	t.Parallel()
 	for name, nodes := range map[string]int{"one": 1, "failover": 2} {

@@ -55,11 +55,15 @@ func (m attentive) Run() int {
 var reapsOrphans = func() bool { return false }
 
 func TestScripts(t *testing.T) {
+	t.Parallel() // each script has its own folder and store
 	files, err := filepath.Glob("testdata/*.txtar")
 	require.NoError(t, err)
 	for _, file := range files {
 		name := strings.TrimSuffix(filepath.Base(file), ".txtar")
-		t.Run(name, func(t *testing.T) { runScript(t, file) })
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			runScript(t, file)
+		})
 	}
 }
 

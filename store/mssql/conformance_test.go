@@ -41,7 +41,7 @@ func TestConformance(t *testing.T) {
 	for name, v := range map[string]struct{ long, dotnet, optimized, steps bool }{
 		"own table":                   {},
 		"table of the .NET package":   {long: true, dotnet: true},
-		"optimized locking and scans": {optimized: true},
+		"optimized locking and scans": {long: true, optimized: true},
 		"a running clock with steps":  {long: true, optimized: true, steps: true},
 	} {
 		rounds := 10
@@ -109,7 +109,7 @@ func TestConformance(t *testing.T) {
 				Exact:       true,
 				Rounds:      rounds,
 				Granularity: 100 * time.Nanosecond,
-				PageSize:    pace.Size(500, 20),
+				PageSize:    pace.Scale(500, 20),
 				Surveys:     true,
 				CoarseNames: v.dotnet,
 			}

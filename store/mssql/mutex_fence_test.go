@@ -14,6 +14,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine/sqlerr"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -187,6 +188,7 @@ func TestDoTx(t *testing.T) {
 // TestDoTxWithOpenRows checks a function that does not close the rows of its last query. The driver then waits for ever,
 // with a mutex held, so this test runs in real time.
 func TestDoTxWithOpenRows(t *testing.T) {
+	pace.Long(t) // it waits for 13 s
 	t.Parallel()
 	sim := server(t)
 	s, db := ready(t, sim), database(t, sim)

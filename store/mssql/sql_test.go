@@ -80,7 +80,7 @@ func TestRaces(t *testing.T) {
 			sim := server(t)
 			sim.Node.SetRCSI(rcsi)
 			stores := crowd(t, sim, 4)
-			for round := range pace.Size(15, 3) {
+			for round := range pace.Scale(15, 3) {
 				race(t, stores, fmt.Sprint("job ", round), time.Hour)
 			}
 		})
@@ -89,7 +89,7 @@ func TestRaces(t *testing.T) {
 			sim.Node.SetRCSI(rcsi)
 			stores := crowd(t, sim, 4)
 			var before uint64
-			for range pace.Size(15, 3) {
+			for range pace.Scale(15, 3) {
 				winner := race(t, stores, "job", time.Minute)
 				again := grant(t, stores[0], winner)
 				assert.Greater(t, again.Token, before)

@@ -78,19 +78,23 @@ func TestFailover(t *testing.T) {
 	t.Run("the old primary still serves its clients", func(t *testing.T) {
 		careful, err := client(t, confirmed).Lock(t.Context(), "confirmed")
 		require.NoError(t, err)
+		defer careful.Unlock() // or Close would wait for the holders
 		require.NoError(t, b.Promote())
 		trusting, err := client(t, plain).Lock(t.Context(), "not confirmed")
 		require.NoError(t, err, "the old primary does not know of the failover")
+		defer trusting.Unlock()
 		after := client(t, open(t, b.DSN(), postgres.Config{}))
 
 		_, err = after.TryLock(t.Context(), "shared")
 		require.ErrorIs(t, err, mutex.ErrHeld, "the new primary has the replicated lease")
-		_, err = after.Lock(t.Context(), "not confirmed")
+		second, err := after.Lock(t.Context(), "not confirmed")
 		require.NoError(t, err)
+		defer second.Unlock()
 		assert.NoError(t, trusting.Err(), "without confirmation a failover can lose a lock, so there are two holders")
 
-		_, err = after.Lock(t.Context(), "confirmed")
+		successor, err := after.Lock(t.Context(), "confirmed")
 		require.NoError(t, err)
+		defer successor.Unlock()
 		assert.ErrorIs(t, careful.Err(), mutex.ErrLost, "with confirmation the old holder has stopped in time")
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/postgres"
@@ -43,7 +44,7 @@ func TestDecide(t *testing.T) {
 		return l
 	}
 	outcomes := map[string]int{}
-	for i := range 900 {
+	for i := range pace.Scale(900, 300) { // enough for each outcome
 		name, owners := fmt.Sprintf("job %0*d", i%2*190, i), []string{"a/1", "b/2", "c/3"} // a long name has another kind of place
 		for _, row := range []string{name, store.Place(name)} {
 			if rng.IntN(4) > 0 {

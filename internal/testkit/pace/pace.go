@@ -24,10 +24,27 @@ func Size[T any](usual, short T) T {
 	return usual
 }
 
+// Scale returns full if [Full] is true and the flag -short is not set, and otherwise small. It is for numbers of seeds and
+// rounds: CI runs all of them once, and a few again under the race detector.
+func Scale[T any](full, small T) T {
+	if Full() && !testing.Short() {
+		return full
+	}
+	return small
+}
+
 // Long skips a slow test unless [Full] is true. It is for tests of the test tools, and for a second run of a whole suite.
 func Long(t *testing.T) {
 	t.Helper()
 	if !Full() {
 		t.Skip("slow: set LEASEHOLD_LONG_TESTS=1")
+	}
+}
+
+// Once is like [Long], and also skips with the flag -short. CI then runs the test once, without the race detector.
+func Once(t *testing.T) {
+	t.Helper()
+	if Long(t); testing.Short() {
+		t.Skip("too slow for -short")
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 )
 
 // busy is the limit for events that usually take a few milliseconds. The tests log the real times.
@@ -72,7 +73,7 @@ func TestToolDies(t *testing.T) {
 
 	t.Run("killed while the command starts", func(t *testing.T) {
 		// No process may survive, even if the kill comes between the fork of the command and its exec.
-		for i := range 25 {
+		for i := 0; i < 25; i += pace.Scale(1, 3) {
 			tl := startTool(t, nil)
 			tl.start()
 			require.NoError(t, tl.orders.Encode(order{Do: "exec", Argv: []string{"sleep", "1000"}}))
@@ -191,7 +192,7 @@ func TestSupervisorDies(t *testing.T) {
 	})
 
 	t.Run("while the command starts", func(t *testing.T) {
-		for i := range 25 {
+		for i := 0; i < 25; i += pace.Scale(1, 3) {
 			tl := startTool(t, nil)
 			tl.start()
 			require.NoError(t, tl.orders.Encode(order{Do: "exec", Argv: []string{"sleep", "1000"}}))
