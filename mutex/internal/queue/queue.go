@@ -168,14 +168,18 @@ func (q *Queue) windDown(now time.Time, s *Step) {
 }
 
 func (q *Queue) ask(now time.Time, first *Caller, s *Step) {
+	// The first request says that it has not waited, even if the gate has kept it. Otherwise a store would send it with
+	// the polls, in further and dearer statements, and its releases would fall behind.
 	if q.owner.since.IsZero() {
 		q.owner.since = q.nth(0).joined
+	} else {
+		s.Waited = now.Sub(q.owner.since)
 	}
 	s.Passed = q.owner.chosen != nil
 	q.owner.sent, q.owner.claim, q.owner.chosen = true, first.Claim, nil
 	q.state, q.sent, q.asked, q.unused = asking, now, q.joins, false
 	q.asker, q.left, q.cancelled, q.again = first, time.Time{}, false, false
-	s.Do, s.Claim, s.Waited, s.Waits = Ask, first.Claim, now.Sub(q.owner.since), q.inGrace() < q.count()
+	s.Do, s.Claim, s.Waits = Ask, first.Claim, q.inGrace() < q.count()
 }
 
 // over removes the callers whose wait is over.
