@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -19,7 +20,7 @@ import (
 
 func TestDoorIsSlowOnlyWhileItIsCrowded(t *testing.T) {
 	const wait = time.Millisecond
-	slow := func(d *door) bool { return d.tooSlowFor(time.Unix(0, 0), time.Unix(0, 0).Add(15*wait)) }
+	slow := func(d *door) bool { return d.tooSlowFor(time.Unix(0, 0), time.Unix(0, 0).Add(3*wait)) }
 	// enter takes a caller inside, who has waited behind this many others.
 	enter := func(others int64) *door {
 		d := new(door)
@@ -53,6 +54,22 @@ func waitsAtADoor() bool {
 	return false
 }
 
+func TestCallerWhoIsTurnedAwayEndsWithItsParent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(Config{})
+		parent, cancel := context.WithTimeout(t.Context(), gate.Slack/2)
+		defer cancel()
+		deadline, _ := parent.Deadline()
+		c.gate.doors[gate.Lane(time.Now(), deadline)].full.Store(true)
+
+		_, err := c.Lock(t.Context(), "job", WithParent(parent))
+		require.ErrorIs(t, err, ErrOverloaded)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Equal(t, gate.Slack/2, r.at())
+	})
+}
+
 func TestSlowDoorTurnsAwayOnlyItsHastyCallers(t *testing.T) {
 	const unlimited = 0
 	for name, test := range map[string]struct {
@@ -60,8 +77,8 @@ func TestSlowDoorTurnsAwayOnlyItsHastyCallers(t *testing.T) {
 		waited     time.Duration
 		want       error
 	}{
-		"a caller of its lane":           {time.Second, time.Second, 70 * time.Millisecond, ErrOverloaded},
-		"one of its lane with more time": {time.Second, 1500 * time.Millisecond, 70 * time.Millisecond, nil},
+		"a caller of its lane":           {time.Second, time.Second, 260 * time.Millisecond, ErrOverloaded},
+		"one of its lane with more time": {time.Second, 1500 * time.Millisecond, 260 * time.Millisecond, nil},
 		"one of a longer lane":           {time.Second, 2 * time.Second, time.Hour, nil},
 		"one of a shorter lane":          {time.Minute, time.Second, time.Hour, nil},
 		"one beside a batch":             {unlimited, time.Second, time.Hour, nil},

@@ -1,6 +1,7 @@
 package mutex
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/backoff"
 	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/internal/tenure"
 	"github.com/aaravsoft/leasehold/mutex/internal/gate"
@@ -17,10 +17,8 @@ import (
 
 // admission is the shell around the client's [gate.Gate].
 type admission struct {
-	doors [gate.Lanes]door
-
-	full   atomic.Uint32 // the latest [gate.Gate.Full]
-	warned atomic.Int64  // when the log last said that callers are turned away, in Unix nanoseconds
+	doors  [gate.Lanes]door
+	warned atomic.Int64 // when the log last said that callers are turned away, in Unix nanoseconds
 
 	// Client.mu guards these:
 	gate.Gate
@@ -35,6 +33,7 @@ type admission struct {
 // cannot show this; BenchmarkOverload does.
 type door struct {
 	mu      sync.Mutex
+	full    atomic.Bool  // the latest [gate.Gate.Full] of its lane
 	callers atomic.Int64 // inside, or waiting
 	waited  atomic.Int64 // how long the latest one has waited; zero unless there is a crowd
 }
@@ -59,10 +58,10 @@ func (d *door) unlock() {
 	d.mu.Unlock()
 }
 
-// tooSlowFor reports whether the door takes more than a sixteenth of a caller's time.
+// tooSlowFor reports whether the door takes more than a quarter of a caller's time.
 func (d *door) tooSlowFor(now, deadline time.Time) bool {
 	waited := time.Duration(d.waited.Load())
-	return waited > 0 && !deadline.IsZero() && waited > deadline.Sub(now)/16
+	return waited > 0 && !deadline.IsZero() && waited > deadline.Sub(now)/4
 }
 
 // approach returns the door of a new caller, or an error if its lane is full. Such a caller joins no queue: under overload
@@ -72,10 +71,15 @@ func (c *Client) approach(ctx context.Context, name string, o options, t timing)
 	caller := c.caller(ctx, now, o, t)
 	deadline := caller.Deadline()
 	d := &c.gate.doors[gate.Lane(now, deadline)]
-	if !gate.Full(c.gate.full.Load()).TurnsAway(now, deadline) && !d.tooSlowFor(now, deadline) {
+	if !d.full.Load() && !d.tooSlowFor(now, deadline) {
 		return d, nil
 	}
-	backoff.Sleep(ctx, gate.Slack) // or a caller that tries again in a loop would add to the overload
+	select {
+	case <-time.After(gate.Slack): // or a caller that tries again in a loop would add to the overload
+	case <-ctx.Done():
+	case <-cmp.Or(o.parent, ctx).Done():
+		ctx = cmp.Or(o.parent, ctx)
+	}
 	c.reportOverload(name, now, errOverloaded)
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("%w: %w", errwrap.ContextError(ctx), errOverloaded)
@@ -124,22 +128,23 @@ func (c *Client) openGate() {
 func (c *Client) followGate() {
 	g := &c.gate
 	switch waiting := g.Waiting() > 0; {
-	case !waiting && g.probe != nil:
+	case !waiting && g.probe == nil:
+		return
+	case !waiting:
 		g.probe.Stop()
 		g.probe = nil
-		g.full.Store(0)
-	case waiting && g.probe == nil:
-		var probe *time.Timer
-		probe = time.AfterFunc(g.UntilProbe(time.Now()), func() {
+	case g.probe == nil:
+		g.probe = time.AfterFunc(gate.Slack, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if c.openGate(); g.probe == probe {
-				probe.Reset(g.UntilProbe(time.Now()))
+			if c.openGate(); g.probe != nil {
+				g.probe.Reset(gate.Slack)
 			}
 		})
-		g.probe = probe
-	case waiting:
-		g.full.Store(uint32(g.Full(time.Now())))
+	}
+	now := time.Now()
+	for lane := range g.doors {
+		g.doors[lane].full.Store(g.Full(now, lane))
 	}
 }
 
@@ -155,10 +160,11 @@ func (e *turnedAwayError) Unwrap() error { return errOverloaded }
 
 // keptBack returns an error if the gate is the reason why the callers have no lock.
 func (l *waitList) keptBack() error {
-	switch cause := l.client.gate.Blame(time.Now(), &l.callers.Ticket, l.last != nil); {
-	case cause == gate.Overload:
+	switch g, now := &l.client.gate, time.Now(); {
+	case !g.KeepsBack(now, &l.callers.Ticket, l.last != nil):
+	case !g.Stalls(now):
 		return errOverloaded
-	case cause == gate.Outage && !errors.Is(l.last, ErrUnavailable): // the store's own error would say more
+	case !errors.Is(l.last, ErrUnavailable): // the store's own error would say more
 		return &store.UnavailableError{Op: "acquire", Err: errNoAnswer}
 	}
 	return nil

@@ -8,9 +8,9 @@
 //   - The others wait in lanes, one for each kind of deadline. The lanes take turns (this file).
 //   - lane.go notices that a lane cannot serve all its callers in time. Only then are callers turned away.
 //
-// So the gate gives a caller ErrOverloaded in two cases: its time ends while its request waits here ([Gate.Blame]), or its
-// lane is overloaded and full when it comes ([Full.TurnsAway]). A caller without a time limit always waits. A third case,
-// a client that is short of CPU time, is at the type door in package mutex.
+// So a caller gets ErrOverloaded in two cases: its time ends while its request waits here ([Gate.KeepsBack]), or its lane is
+// overloaded and full when it comes ([Gate.Full]). Neither counts while the store [Gate.Stalls], and a caller without a time
+// limit always waits. A third case, a client that is short of CPU time, is at the type door in package mutex.
 //
 // The package is pure, like package queue. Safety does not depend on it: it only delays requests.
 package gate
@@ -23,6 +23,7 @@ type Gate struct {
 	calls    int       // requests and releases in flight
 	requests int       // requests in flight
 	sent     time.Time // when the last request was sent
+	resumed  time.Time // when the last stall ended
 
 	lanes    [Lanes]lane
 	turn     int     // the lane that was served last
@@ -32,7 +33,7 @@ type Gate struct {
 // Need describes a caller for whom a request would be sent.
 type Need struct {
 	Urgent   bool      // the process is next in line for the name, or has just seen that a name of its set is free
-	Since    time.Time // when the newest caller of its name came
+	Since    time.Time // when it came; for the most patient caller, when the newest one came
 	Deadline time.Time // when the caller stops waiting for an answer; zero: never
 }
 
@@ -42,19 +43,19 @@ type Ticket struct {
 	Wake func()
 
 	patient entry  // for the caller with the latest deadline
-	newest  *entry // for the caller who came last, if that needs another lane; a pointer keeps held locks small
+	hasty   *entry // for the one with the earliest, if that needs another lane; a pointer keeps held locks small
 }
 
 // Admit reports whether a request may be sent now. If not, the ticket waits until it is woken, or until [Gate.Leave].
 // Call Admit again when the callers change.
 //
-// One request serves any caller of its name. If the most patient one has a minute and the newest a second, the ticket
+// One request serves any caller of its name. If the most patient one has a minute and another a second, the ticket
 // waits in both lanes. The lane for a minute may hold a long batch, and that for a second may be overloaded.
-func (g *Gate) Admit(now time.Time, t *Ticket, patient, newest Need) bool {
-	if t.newest == nil && patient.lane(patient.Since) != newest.lane(newest.Since) {
-		t.newest = &entry{}
+func (g *Gate) Admit(now time.Time, t *Ticket, patient, hasty Need) bool {
+	if t.hasty == nil && patient.lane(patient.Since) != hasty.lane(hasty.Since) {
+		t.hasty = &entry{}
 	}
-	if t == g.admitted || g.enter(now, t, &t.patient, patient) || t.newest != nil && g.enter(now, t, t.newest, newest) {
+	if t == g.admitted || g.enter(now, t, &t.patient, patient) || t.hasty != nil && g.enter(now, t, t.hasty, hasty) {
 		g.admitted = nil
 		g.Leave(t)
 		return true
@@ -68,18 +69,26 @@ func (g *Gate) enter(now time.Time, t *Ticket, e *entry, need Need) bool {
 	if arrives {
 		e.ticket, e.since = t, now
 	}
-	e.from, e.deadline = later(need.Since, e.since), need.Deadline
+	if e.from, e.deadline = need.Since, need.Deadline; e.from.Before(e.since) {
+		e.from = e.since
+	}
 	to := need.lane(e.from)
 	l := &g.lanes[to]
 	if arrives && l.queue.Len() == 0 && g.fits(now, l, e) { // it overtakes no entry that fits: Open has sent those
-		g.endOverload(now, l)
+		if now.Before(l.overloaded) && l.aside.Len() == 0 && g.calls <= g.limit.callsIn(g.limit.target()/4) {
+			l.overloaded = time.Time{} // the store has caught up, so the next burst gets its chance
+		}
 		return true
 	}
 	revived := e.list == &g.lanes[e.lane].aside && !e.pressed(now) // by a new caller
-	if arrives || revived || mustMove(e.lane, to) {
+	if arrives || revived || to != e.lane {
 		e.lane = to
 		e.moveTo(&l.queue)
-		g.prolongOverload(now, l)
+		// An overload lasts until the lane has not been full for four times its callers' time. A shorter lull may only mean
+		// that the store's own queue grows, and the lane would then fill up to its callers' deadlines.
+		if g.Full(now, to) {
+			l.overloaded = now.Add(4 * l.patience)
+		}
 	}
 	return false
 }
@@ -87,11 +96,11 @@ func (g *Gate) enter(now time.Time, t *Ticket, e *entry, need Need) bool {
 // Leave ends the wait of a ticket, if it waits.
 func (g *Gate) Leave(t *Ticket) {
 	t.patient.leave()
-	t.newest.leave()
-	t.newest = nil
+	t.hasty.leave()
+	t.hasty = nil
 }
 
-// Open wakes tickets while there is room. Call it whenever a request or a release is over, and after [Gate.UntilProbe].
+// Open wakes tickets while there is room. Call it when a call is over, and once in each [Slack] while tickets wait.
 func (g *Gate) Open(now time.Time) {
 	for e := g.next(now); e != nil; e = g.next(now) {
 		g.admitted, g.limit.heldBack = e.ticket, now
@@ -123,23 +132,18 @@ func (g *Gate) next(now time.Time) *entry {
 
 // fits reports whether there is room for the request of an entry in lane l.
 func (g *Gate) fits(now time.Time, l *lane, e *entry) bool {
-	switch {
-	case g.requests < g.limit.guess(now), g.idleFor(now) >= g.limit.target(): // for the latter see UntilProbe
+	// Those in flight may all hang, on a dead connection or on locked rows, while the store could serve others. So if nothing
+	// moves, one more is sent as a probe.
+	if g.requests < g.limit.guess(now) || g.Stalls(now) && now.Sub(g.sent) > g.limit.target() {
 		return true
-	case now.Before(l.overloaded) && !e.deadline.IsZero() && g.requests >= g.limit.inTime(now, e.deadline):
-		return false // only in an overload: before that, the rate may still be rising
 	}
-	return g.calls < g.limit.allowed(now, e.deadline)
-}
-
-// idleFor returns for how long no request was sent or answered.
-func (g *Gate) idleFor(now time.Time) time.Duration { return now.Sub(later(g.sent, g.limit.heard)) }
-
-// UntilProbe returns when to call Open although nothing has happened. One request then goes beyond the limit: those in
-// flight may all hang, on a dead connection or on locked rows, while the store could serve others.
-func (g *Gate) UntilProbe(now time.Time) time.Duration {
-	target := g.limit.target()
-	return target - g.idleFor(now)%target
+	// Once its statements are full, an SQL store queues requests apart from releases, so they get only half of the rate. That
+	// counts only in an overload: before it, the rate may still be rising.
+	inTime := g.limit.inTime(now, e.deadline)
+	if now.Before(l.overloaded) && g.requests >= max(inTime/2, fullCalls) {
+		return false
+	}
+	return g.calls < max(min(g.limit.allowed(), inTime), minCalls)
 }
 
 // Waiting returns the number of entries in all lanes.
@@ -150,27 +154,14 @@ func (g *Gate) Waiting() (n int) {
 	return n
 }
 
-// Cause is why the callers of a ticket have no lock.
-type Cause uint8
-
-// The causes.
-const (
-	Elsewhere Cause = iota // the gate has no part in it
-	Overload               // the store answers, but had no room for their request
-	Outage                 // their request was kept back because the store answers nothing
-)
-
-// Blame returns why the callers of a ticket have no lock. If the store has answered them before, that answer says more,
-// unless their next request has waited here for longer than an answer takes.
-func (g *Gate) Blame(now time.Time, t *Ticket, answered bool) Cause {
-	switch e := &t.patient; {
-	case !e.waits(), answered && now.Sub(e.since) <= g.limit.target():
-		return Elsewhere
-	case g.limit.stalls(now):
-		return Outage
-	}
-	return Overload
+// KeepsBack reports whether the gate is why the callers of a ticket have no lock. If the store has answered them before,
+// that answer says more, unless their next request has waited here for longer than an answer takes.
+func (g *Gate) KeepsBack(now time.Time, t *Ticket, answered bool) bool {
+	return t.patient.waits() && (!answered || now.Sub(t.patient.since) > g.limit.target())
 }
+
+// Stalls reports whether nothing was answered for longer than an answer may take. That is an outage, not an overload.
+func (g *Gate) Stalls(now time.Time) bool { return now.Sub(g.limit.heard) > g.limit.target() }
 
 // Call is a request or a release in flight.
 type Call struct {
@@ -193,7 +184,7 @@ func (g *Gate) Send(now time.Time) Call {
 // otherwise a store could grant faster than it releases.
 func (g *Gate) Release(now time.Time) Call {
 	if g.calls++; g.calls == 1 {
-		g.limit.heard = now
+		g.limit.heard = now // an idle store has not stalled
 	}
 	return Call{sent: now, load: g.calls, ended: g.limit.ended}
 }
@@ -215,12 +206,8 @@ func (g *Gate) End(now time.Time, c Call, outcome Outcome) {
 	if g.calls--; c.request {
 		g.requests--
 	}
-	g.limit.observe(now, c, outcome)
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
+	if g.Stalls(now) {
+		g.resumed = now
 	}
-	return b
+	g.limit.observe(now, c, outcome)
 }

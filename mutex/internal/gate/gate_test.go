@@ -48,7 +48,7 @@ func (r *rig) open(n, calls int) []string {
 
 func (r *rig) turnsAway(n int, left time.Duration) bool {
 	r.limit.heard = at(n)
-	return r.Full(at(n)).TurnsAway(at(n), at(n).Add(left))
+	return r.Full(at(n), Lane(at(n), at(n).Add(left)))
 }
 
 func TestLanesTakeTurns(t *testing.T) {
@@ -90,9 +90,9 @@ func overloaded(t *testing.T) *rig {
 
 func TestOverloadedLaneServesOldEntriesLast(t *testing.T) {
 	r := overloaded(t)
-	require.Equal(t, Overload, r.Blame(at(900), r.tickets["hopeless"], true))
+	require.True(t, r.KeepsBack(at(900), r.tickets["hopeless"], true))
 	require.Equal(t, []string{"new", "old", "oldest", "hopeless"}, r.open(900, 0))
-	require.Equal(t, Elsewhere, r.Blame(at(900), r.tickets["old"], false))
+	require.False(t, r.KeepsBack(at(900), r.tickets["old"], false))
 }
 
 func TestEntryComesBackWithANewCaller(t *testing.T) {
@@ -105,8 +105,8 @@ func TestOnlyAFullOverloadedLaneTurnsAway(t *testing.T) {
 	r := overloaded(t)
 	require.True(t, r.turnsAway(900, time.Second))
 	require.False(t, r.turnsAway(900, time.Minute), "it has another lane")
-	require.False(t, r.Full(at(900)).TurnsAway(at(900), time.Time{}), "it has no limit")
-	require.Zero(t, r.Full(at(1400)), "the store stalls")
+	require.False(t, r.Full(at(900), unlimitedLane), "it has no limit")
+	require.False(t, r.Full(at(1400), Lane(at(0), at(1000))), "the store stalls")
 	require.False(t, r.turnsAway(1900, time.Second), "the overload is over")
 
 	r.Leave(r.tickets["new"])
@@ -134,8 +134,6 @@ func TestEntryLeavesALaneThatItWouldBlock(t *testing.T) {
 	}
 }
 
-func calls(l *limit, n int) int { return l.allowed(at(n), time.Time{}) }
-
 func TestLimitFollowsARound(t *testing.T) {
 	for name, test := range map[string]struct {
 		backlog bool
@@ -143,35 +141,38 @@ func TestLimitFollowsARound(t *testing.T) {
 		took    time.Duration
 		calls   int
 	}{
-		"light load lowers nothing":                {false, 10, 10 * ms, 300},
-		"a quick store gets more":                  {false, 5000, 10 * ms, 1500},
-		"a new delay is taken for the network":     {false, 500, 500 * ms, 550},
-		"so is a delay while the rate rises":       {true, 2000, 200 * ms, 1000},
-		"a delay at the same rate is a queue":      {true, 1000, 300 * ms, 210},
-		"no delay is allowed without end":          {true, 100, time.Minute, 122},
-		"unless the calls are too few for a queue": {true, 1, 3 * time.Second, 7},
+		"light load lowers nothing":            {false, 100, 10 * ms, 300},
+		"a quick store gets more":              {false, 5000, 10 * ms, 1500},
+		"a new delay is taken for the network": {false, 500, 500 * ms, 550},
+		"so is a delay while the rate rises":   {true, 2000, 200 * ms, 1000},
+		"a delay at the same rate is a queue":  {true, 1000, 300 * ms, 210},
+		"no delay is allowed without end":      {true, 100, time.Minute, 122},
 	} {
 		l := limit{rate: 1000, least: 10 * ms, aim: 300 * ms}
 		if test.backlog {
 			l.heldBack = at(0)
 		}
-		l.conclude(at(0), test.rate, test.took)
-		require.InDelta(t, test.calls, calls(&l, 0), 1, name)
+		l.conclude(at(0), answers{1, int(test.rate * test.took.Seconds()), test.took})
+		require.InDelta(t, test.calls, l.allowed(), 1, name)
 	}
 }
 
-func TestSilenceNarrowsTheLimitUntilAnAnswer(t *testing.T) {
-	var g Gate
-	first, second := g.Send(at(0)), g.Send(at(0))
-	g.End(at(1), second, Granted)
-	g.End(at(1000), first, Unanswered)
-	require.False(t, g.limit.silent, "another request was answered meanwhile")
-	g.End(at(1001), g.Send(at(1000)), Unanswered)
-	require.False(t, g.limit.silent, "it had no time for an answer")
-	g.End(at(3000), g.Send(at(2000)), Unanswered)
-	require.Equal(t, minCalls, calls(&g.limit, 3000))
-	g.End(at(3001), g.Send(at(3000)), Granted)
-	require.Greater(t, calls(&g.limit, 3001), minCalls)
+func TestOnlyAnswersThatStaySlowWithFewerCallsShowAMove(t *testing.T) {
+	before := answers{1, 100, 2 * time.Second}
+	for name, test := range map[string]struct {
+		round   answers
+		outcome Outcome
+		moved   bool
+	}{
+		"fewer calls take as long":    {answers{1, 60, 2 * time.Second}, Granted, true},
+		"fewer calls are quicker":     {answers{1, 60, 1500 * ms}, Granted, false},
+		"as many calls take as long":  {answers{1, 100, 2 * time.Second}, Granted, false},
+		"their callers leave as soon": {answers{1, 60, 2 * time.Second}, Unanswered, false},
+	} {
+		l := limit{least: 10 * ms, last: before}
+		l.sums[test.outcome] = test.round
+		require.Equal(t, test.moved, l.hasMoved(test.round), name)
+	}
 }
 
 func TestRefusalsDoNotHideSlowGrants(t *testing.T) {

@@ -41,33 +41,30 @@ const (
 // the rest is a queue. Only then does the limit fall, until the queue is short or the rate drops. It takes one such step
 // after each round of answers.
 type limit struct {
-	rate  float64       // calls a second, as of its last change; zero: there has been no answer
+	rate  float64       // calls a second, as of its last change
 	aim   time.Duration // what the last round has chosen as the target; [limit.target] keeps it within bounds
-	least time.Duration // how long an answer takes without a queue: that of the quickest round
+	least time.Duration // how long an answer takes without a queue: that of the quickest round; zero: there has been none
 
-	releases float64 // the share of the last round's calls that were releases, at most 0.5
+	began time.Time        // of the current round
+	sums  [Untimed]answers // of the current round, by outcome
+	last  answers          // the round before
 
-	// The current round:
-	began time.Time
-	sums  [Released + 1]answers
-
-	ended    int           // the number of calls so far
+	ended    int           // the calls that have ended so far
 	heldBack time.Time     // when the gate last sent a request that had waited
-	slow     time.Time     // when the store was last slow, or still had a backlog after that
+	slow     time.Time     // when the store was last slow
 	latest   time.Duration // how long the last answer took
 	heard    time.Time     // when it came, or when an idle store got a call
-	silent   bool          // a request was given up, and no answer has come since it was sent
-	resumed  time.Time     // when the last stall ended
 }
 
 // answers sums up some answers.
 type answers struct {
 	count    int
-	progress int // see [limit.progress]
+	progress int // the calls that have ended while each of these was in flight
 	took     time.Duration
 }
 
-func (a answers) meanTime() time.Duration { return a.took / time.Duration(a.count) }
+func (a answers) meanTime() time.Duration { return a.took / time.Duration(max(a.count, 1)) }
+func (a answers) load() int               { return a.progress / max(a.count, 1) }
 func (a answers) rate() float64           { return float64(a.progress) / a.took.Seconds() }
 
 // round returns the answers that count in the current round: those of the kind on which most time was spent. Only a grant
@@ -82,104 +79,79 @@ func (l *limit) quick() time.Duration { return 2*l.least + Slack }
 // target returns how long an answer may take now: at least quick, and longer while the limit assumes a slow network.
 func (l *limit) target() time.Duration { return min(max(l.aim, l.quick()), 2*l.least+maxSlack) }
 
-// allowed returns how many calls may be in flight for a caller with this deadline.
-func (l *limit) allowed(now, deadline time.Time) int {
-	if l.silent {
-		return minCalls
-	}
+// callsIn returns how many calls the store does in d. A round that shows a higher rate counts before its end.
+func (l *limit) callsIn(d time.Duration) int {
 	rate := l.rate
-	if r := l.round(); r.count >= minRound { // good news need not wait for the end of the round
+	if r := l.round(); r.count >= minRound {
 		rate = max(rate, r.rate())
 	}
-	n := min(rate*l.target().Seconds(), max(rate*l.quick().Seconds(), maxCalls))
-	if !deadline.IsZero() {
-		n = min(n, rate*l.spare(now, deadline).Seconds())
-	}
-	return max(int(math.Ceil(n)), minCalls)
+	return int(math.Ceil(rate * d.Seconds()))
 }
 
-// spare returns how long the answer for a caller may take. That is the quickest answer, plus half of the remaining time.
-func (l *limit) spare(now, deadline time.Time) time.Duration { return deadline.Sub(now)/2 + l.least/2 }
+// allowed returns how many calls may be in flight.
+func (l *limit) allowed() int { return min(l.callsIn(l.target()), max(l.callsIn(l.quick()), maxCalls)) }
 
-// inTime returns how many requests the store answers in a caller's spare time. The SQL stores queue requests apart from
-// releases, so only the requests' share of the rate counts.
+// inTime returns how many calls the store does in the time that a caller can spare. That is the time of the quickest answer,
+// plus half of the rest.
 func (l *limit) inTime(now, deadline time.Time) int {
-	return max(int(math.Ceil(l.rate*(1-l.releases)*l.spare(now, deadline).Seconds())), minCalls)
+	if deadline.IsZero() {
+		return math.MaxInt
+	}
+	return l.callsIn((deadline.Sub(now) + l.least) / 2)
 }
 
 // guess returns how many requests may be in flight although the store has not shown that it can answer them.
 func (l *limit) guess(now time.Time) int {
 	switch {
-	case l.silent:
+	case now.Sub(l.slow) <= guessAfter:
 		return 0
-	case l.rate == 0:
+	case l.least == 0:
 		return fullCalls
-	case now.Sub(l.slow) <= guessAfter, max(l.latest, now.Sub(l.heard)) > l.quick():
+	case max(l.latest, now.Sub(l.heard)) > l.quick():
 		return 0
 	}
 	return min(int(guessedRate*l.least.Seconds()), fullCalls)
 }
 
-// timeFor returns how long the store needs for n locks. Each is a request and a release.
-func (l *limit) timeFor(n int) time.Duration {
-	return time.Duration(float64(2*n) / cmp.Or(l.rate, guessedRate) * float64(time.Second))
-}
-
-// stalls reports whether nothing was answered for longer than an answer may take. That is an outage, not an overload.
-func (l *limit) stalls(now time.Time) bool { return l.silent || now.Sub(l.heard) > l.target() }
-
 // observe notes how a call has ended.
 func (l *limit) observe(now time.Time, c Call, outcome Outcome) {
 	took := max(now.Sub(c.sent), time.Microsecond)
-	l.ended++
-	switch {
+	switch l.ended++; {
 	case outcome <= Released:
-		if l.stalls(now) {
-			l.resumed = now
+		if l.heard.Before(l.began) { // in an outage: its first few answers must not make a round of their own
+			l.began = now
 		}
-		l.heard, l.latest, l.silent = now, took, false
-	case outcome == Unanswered && took > l.quick():
-		// If no other call was answered meanwhile, the store's queue may be so long that each request is given up just
-		// before its turn. Then that queue has to run empty.
-		if l.silent = l.silent || !l.heard.After(c.sent); l.rate == 0 {
-			return
+		if l.heard, l.latest = now, took; l.least == 0 {
+			l.rate, l.least, l.began = 1/took.Seconds(), took, now
 		}
-		outcome = Granted // a grant would have taken at least this long
-	default:
+	case outcome == Untimed, took <= l.quick():
 		return
+	default: // it was given up late, and counts: in a long queue all may be, and then no answer ever tells
 	}
 	// The answers of a shared statement come together, and belong in one round. So a round lasts for some time.
 	if round := l.round(); round.count >= minRound && now.Sub(l.began) >= round.meanTime()/2 {
-		l.conclude(now, round.rate(), round.meanTime())
-		released, asked := l.sums[Released].count, l.sums[Granted].count+l.sums[Refused].count
-		l.began, l.releases = now, min(float64(released)/float64(released+asked), 0.5)
+		l.conclude(now, round)
+		l.began, l.last = now, round
 		clear(l.sums[:])
 	}
+	progress := l.ended - c.ended
+	if !c.request { // requests that overtake a slow release are no progress: each brings another release
+		progress = min(progress, c.load)
+	}
 	sum := &l.sums[outcome]
-	*sum = answers{sum.count + 1, sum.progress + l.progress(c), sum.took + took}
-	if l.rate == 0 {
-		l.rate, l.least, l.began = sum.rate(), took, now
-	}
+	*sum = answers{sum.count + 1, sum.progress + progress, sum.took + took}
 }
 
-// progress returns how many calls the store has done while c was in flight. Usually these are the c.load calls that were in
-// flight when it was sent. Fewer have ended if c has overtaken some, as a quick release does. More have ended if c has waited
-// for a locked row; those count half, because the store may queue their releases apart from the requests.
-func (l *limit) progress(c Call) int {
-	ended := l.ended - c.ended
-	return min(max(c.load, ended/2), ended)
-}
-
-// conclude ends a round in which the store did rate calls a second, and an answer took this long.
-func (l *limit) conclude(now time.Time, rate float64, took time.Duration) {
-	if took < l.least || took > 2*l.least+maxSlack && rate*took.Seconds() <= 2*minCalls { // so few calls are no queue
-		l.least = took
+// conclude ends a round.
+func (l *limit) conclude(now time.Time, round answers) {
+	rate, took := round.rate(), round.meanTime()
+	if l.least = min(l.least, took); l.hasMoved(round) {
+		l.least = took / 2
 	}
-	backlog := now.Sub(l.heldBack) < l.target()
-	if took > l.quick() || backlog && now.Sub(l.slow) <= guessAfter {
+	if took > l.quick() {
 		l.slow = now
 	}
-	switch {
+	switch backlog := now.Sub(l.heldBack) < l.target(); {
 	case !backlog && took <= l.target(): // the store has had too little work to show what it can do
 		l.rate = max(l.rate, rate)
 	case max(rate, l.rate) > 1.25*min(rate, l.rate): // the rate has changed: no queue, or the limit has fallen too far
@@ -187,4 +159,12 @@ func (l *limit) conclude(now time.Time, rate float64, took time.Duration) {
 	default: // the store is at its capacity, so shorten its queue; l.rate stays, so that a slow rise adds up to a change
 		l.slow, l.aim = now, l.target()*7/10
 	}
+}
+
+// hasMoved reports whether the store is further away than before. Then its answers stay beyond the longest target although
+// the limit has fallen, where a queue would have become shorter.
+func (l *limit) hasMoved(round answers) bool {
+	took, before := round.meanTime(), l.last.meanTime()
+	fewer := round.load() <= max(l.last.load()*3/4, 2*minCalls)
+	return fewer && took > before*9/10 && min(took, before) > 2*l.least+maxSlack && round != l.sums[Unanswered]
 }

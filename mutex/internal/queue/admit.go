@@ -41,13 +41,13 @@ func (l *Callers) admit(now time.Time, urgent bool) bool {
 	if l.Gate == nil {
 		return true
 	}
-	patient, newest := gate.Need{Urgent: true}, gate.Need{Urgent: true}
-	if !urgent {
-		last := l.nth(l.count() - 1)
-		patient = gate.Need{Since: last.joined, Deadline: l.all.summary().lastDeadline()}
-		newest = gate.Need{Since: last.joined, Deadline: last.Deadline()}
+	patient, hasty := gate.Need{Urgent: true}, gate.Need{Urgent: true}
+	if all := l.all.summary(); !urgent {
+		patient = gate.Need{Since: l.nth(all.callers - 1).joined, Deadline: all.lastDeadline()}
+		first, _ := l.all.search(func(s summary) bool { return s.soonest.Equal(all.soonest) })
+		hasty = gate.Need{Since: first.joined, Deadline: all.soonest}
 	}
-	l.gated = !l.Gate.Admit(now, &l.Ticket, patient, newest)
+	l.gated = !l.Gate.Admit(now, &l.Ticket, patient, hasty)
 	return !l.gated
 }
 

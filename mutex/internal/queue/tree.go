@@ -26,6 +26,7 @@ type summary struct {
 
 	patient   bool      // one has no Deadline
 	deadline  time.Time // the latest Deadline
+	soonest   time.Time // the earliest Deadline
 	graceEnds time.Time // the earliest end of a grace that has begun
 }
 
@@ -39,7 +40,7 @@ func (s summary) lastDeadline() time.Time {
 
 func (c *Caller) summary() summary {
 	s := summary{callers: 1, endless: c.Ends.IsZero(), ends: c.Ends, until: c.Until, deadline: c.Deadline()}
-	s.patient = s.deadline.IsZero()
+	s.patient, s.soonest = s.deadline.IsZero(), s.deadline
 	if c.inGrace {
 		s.inGrace, s.until, s.graceEnds = 1, time.Time{}, c.graceEnds()
 	}
@@ -54,7 +55,7 @@ func (s summary) plus(t summary) summary {
 		callers: s.callers + t.callers, inGrace: s.inGrace + t.inGrace, served: s.served + t.served,
 		endless: s.endless || t.endless, ends: later(s.ends, t.ends), until: earlier(s.until, t.until),
 		patient: s.patient || t.patient, deadline: later(s.deadline, t.deadline),
-		graceEnds: earlier(s.graceEnds, t.graceEnds),
+		soonest: earlier(s.soonest, t.soonest), graceEnds: earlier(s.graceEnds, t.graceEnds),
 	}
 }
 

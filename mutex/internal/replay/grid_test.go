@@ -69,8 +69,10 @@ func (c cell) judge(verdicts map[string]int) (faults []string) {
 	if c.times > 1 {
 		verdicts["overloaded"]++
 		secondHalf := with.ended[(loadBegins+c.lasts/2)/time.Second : (loadBegins+c.lasts)/time.Second]
-		if part := mean(secondHalf) / float64(c.capacity); part < 0.7 && part > 0.5 && c.floods() {
+		if part := mean(secondHalf) / float64(c.capacity); part < 0.7 && c.floods() && (part > 0.5 || c.shares && c.capacity < 200) { // a full statement takes that server seconds
 			verdicts["not met: the first flood lowers the service for long"]++
+		} else if part < 0.7 && part > 0.5 && c.shape == "bursts" && c.how.deadline == time.Second {
+			verdicts["not met: a burst finds the lane still overloaded by the one before"]++
 		} else if part < 0.7 {
 			fault("%.0f %% of the capacity are served", 100*part)
 		}

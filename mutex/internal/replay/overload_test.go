@@ -107,6 +107,16 @@ func TestLastingOverloadIsServedInEachSecond(t *testing.T) {
 	}
 }
 
+func TestLanesThatOverloadTheStoreOnlyTogetherAreServed(t *testing.T) {
+	tr := newTraffic(t, second)
+	tr.lockOne = func(n int, done func(bool)) {
+		tr.lock(strconv.Itoa(n), patience{deadline: pick(tr.Rand, 1500*ms, 1700*ms)}, 100*ms, done)
+	}
+	tr.offer(6*capacity/5, 30*time.Second)
+	tr.run(time.Minute)
+	require.Greater(t, slices.Min(tr.ended[15:30]), capacity*9/10, "%v", tr.ended[:30])
+}
+
 func TestDistantServerIsKeptBusy(t *testing.T) {
 	pace.Long(t)
 	const usual = 2500 // of 3,700 that fit into its statements
@@ -118,6 +128,25 @@ func TestDistantServerIsKeptBusy(t *testing.T) {
 	tr.run(time.Minute)
 	assert.Greater(t, slices.Min(tr.served[:12]), usual*9/10, "%v", tr.served[:14])
 	assert.Equal(t, []int{usual, usual}, tr.served[12:14])
+}
+
+func TestLastingOverloadOfADistantServerHasNoDeepDip(t *testing.T) {
+	pace.Long(t)
+	tr := newTraffic(t, second)
+	usual := tr.between(252*ms, 270*ms)
+	tr.server.cost, tr.server.shares = 30*time.Microsecond, true
+	tr.server.roundTrip = func() time.Duration { // one statement in fourteen needs a second round trip
+		return usual() + pick(tr.Rand, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 250*ms)
+	}
+	tr.offer(5000, 20*time.Second)
+	tr.run(time.Minute)
+	assert.Greater(t, slices.Min(tr.served[5:20]), 1500, "of 3,600 that fit into its statements: %v", tr.served[:20])
+}
+
+func TestRequestThatTheGateHasKeptIsNoPoll(t *testing.T) {
+	tr := behindABatch(t)
+	tr.run(time.Minute)
+	require.Zero(t, tr.server.polls)
 }
 
 func TestBurstThatFitsItsTimeIsServed(t *testing.T) {
@@ -156,9 +185,9 @@ func TestStallWithinTheCallersTimeCostsNobody(t *testing.T) {
 func TestCallersDoNotPileUp(t *testing.T) {
 	for how, limit := range map[patience]time.Duration{second: time.Second, {try: true}: attempt} {
 		tr := newTraffic(t, how)
-		tr.offer(10*capacity, 4*limit)
+		tr.offer(10*capacity, 8*limit)
 		tr.run(2 * limit)
-		for range 100 {
+		for range 300 {
 			tr.run(limit / 50)
 			require.Less(t, tr.gate.Waiting(), int(capacity*limit.Seconds()/4), "%+v at %v", how, tr.at)
 		}
@@ -173,6 +202,7 @@ func TestSlowReleasesHoldRequestsBack(t *testing.T) {
 		w.after(time.Duration(i)*time.Second/capacity/10, func() { p.lock(strconv.Itoa(i), second, work, func(bool) {}) })
 	}
 	w.run(time.Hour)
+	t.Log(w.slowest)
 	require.Less(t, w.slowest, unlockLimit)
 }
 
@@ -207,6 +237,19 @@ func TestOverloadStarvesNobody(t *testing.T) {
 				tr.expect(t, strconv.Itoa(-n), patience{deadline: 5 * time.Second}, time.Second)
 			}
 			tr.run(20 * ms)
+		}
+	})
+	t.Run("a name whose patient caller has left does not block the lane of that caller", func(t *testing.T) {
+		tr := overloaded(t)
+		tr.offer(capacity, 10*time.Second)
+		for i := range capacity {
+			tr.lock(fmt.Sprint("before/", i), patience{deadline: 6 * time.Second}, work, func(bool) {})
+		}
+		tr.lock("job", patience{deadline: 1700 * ms}, work, func(bool) {})
+		tr.expect(t, "behind", patience{deadline: 6 * time.Second}, 4*time.Second)
+		for range 1000 {
+			tr.lock("job", patience{deadline: 40 * ms}, work, func(bool) {})
+			tr.run(5 * ms)
 		}
 	})
 	t.Run("callers with too little time do not block those with just enough", func(t *testing.T) {
@@ -275,14 +318,38 @@ func TestTryLockBehindACallerAtTheGateWaitsForTheAnswer(t *testing.T) {
 }
 
 func TestStoreThatFallsSilentIsNotCalledOverloaded(t *testing.T) {
-	tr := behindABatch(t)
-	blame := func() gate.Cause { return tr.gate.Blame(tr.now(), &tr.names["job"].rules.Ticket, false) }
-	require.Equal(t, gate.Overload, blame())
+	tr := newTraffic(t, patience{deadline: 5 * time.Second})
+	full := func() (seen bool) {
+		for range 100 {
+			tr.run(5 * ms)
+			seen = seen || tr.gate.Full(tr.now(), gate.Lane(tr.now(), tr.now().Add(5*time.Second)))
+		}
+		return seen
+	}
+	tr.offer(4*capacity, 16*time.Second)
+	tr.run(10 * time.Second)
+	require.True(t, full())
+	require.False(t, tr.gate.Stalls(tr.now()))
 	tr.server.mute = tr.at + 3*time.Second
+	tr.run(2 * time.Second)
+	require.False(t, full())
+	require.True(t, tr.gate.Stalls(tr.now()))
 	tr.run(time.Second)
-	require.Equal(t, gate.Outage, blame())
-	tr.run(2100 * ms)
-	require.Equal(t, gate.Overload, blame())
+	require.True(t, full())
+}
+
+func TestHandlerBetweenPatientCallersOfItsNameIsServed(t *testing.T) {
+	tr := behindABatch(t)
+	tr.expect(t, "job", second, time.Second)
+	tr.expect(t, "job", patience{}, time.Minute)
+}
+
+func TestBurstAfterAPauseIsServedByADistantServer(t *testing.T) {
+	tr := newTraffic(t, second)
+	tr.server.cost, tr.server.roundTrip, tr.server.shares = ms/20, always(250*ms), true
+	tr.offer(10, time.Second)
+	tr.run(time.Minute)
+	tr.batch(t, 500, patience{deadline: 400 * ms})
 }
 
 func TestBurstsAfterAnOverloadAreServed(t *testing.T) {
@@ -315,4 +382,44 @@ func TestNameThatWasSetAsideServesNewCallers(t *testing.T) {
 		tr.run(7 * ms)
 	}
 	require.Positive(t, served)
+}
+
+func TestRequestsThatHangBlockNoOtherName(t *testing.T) {
+	tr := newTraffic(t, second)
+	tr.offer(2, 10*time.Second)
+	tr.run(1200 * ms)
+	tr.server.locked = always(8 * time.Second)
+	tr.batch(t, capacity/2, patience{})
+	tr.server.locked = nil
+	tr.run(time.Minute)
+	require.Equal(t, 2, slices.Min(tr.served[:10]), "%v", tr.served[:10])
+}
+
+func TestNewClientIsServedAlthoughItsFirstAnswersAreTooLate(t *testing.T) {
+	tr := newTraffic(t, second)
+	tr.server.stall(1500 * ms)
+	tr.offer(3*capacity, 20*time.Second)
+	tr.run(time.Minute)
+	require.Greater(t, mean(tr.ended[10:20]), 0.7*capacity, "%v", tr.ended[:20])
+}
+
+func TestDistantServerServesEverybodySoonAfterAnOutage(t *testing.T) {
+	tr := newTraffic(t, second)
+	tr.server.cost, tr.server.roundTrip, tr.server.shares = ms/30, always(250*ms), true
+	tr.offer(200, 20*time.Second)
+	tr.run(3 * time.Second)
+	tr.server.mute = 11 * time.Second
+	tr.run(time.Minute)
+	tr.slowest = 0 // releases have waited for the end of the outage
+	require.Equal(t, 200, slices.Min(tr.served[14:20]), "%v", tr.served[:20])
+}
+
+func TestServerThatHasMovedFarAwayServesEverybodyAgain(t *testing.T) {
+	tr := newTraffic(t, patience{try: true})
+	tr.server.cost /= 100
+	tr.offer(capacity, 70*time.Second)
+	tr.run(2 * time.Second)
+	tr.server.roundTrip = always(2 * time.Second)
+	tr.run(2 * time.Minute)
+	require.Equal(t, capacity, slices.Min(tr.served[45:70]), "%v", tr.served[:70])
 }

@@ -75,7 +75,7 @@ func (p *process) waiter(how patience, work time.Duration, done func(served bool
 	if how.wait > 0 || how.try {
 		c.LimitWait(p.now(), how.wait, attempt, 0)
 	}
-	if p.gate != nil && p.gate.Full(p.now()).TurnsAway(p.now(), c.Deadline()) {
+	if p.gate != nil && p.gate.Full(p.now(), gate.Lane(p.now(), c.Deadline())) {
 		done(false)
 		return nil
 	}
@@ -111,7 +111,7 @@ func (l *waitList) settle(over []*queue.Caller, at time.Time) {
 
 func (p *process) followGate() {
 	if p.gate != nil && p.gate.Waiting() > 0 && p.probe.at.IsZero() {
-		p.set(&p.probe, p.now().Add(p.gate.UntilProbe(p.now())), p.openGate)
+		p.set(&p.probe, p.now().Add(gate.Slack), p.openGate)
 	}
 }
 

@@ -24,6 +24,7 @@ type server struct {
 	released time.Duration // likewise for releaseCost
 	mute     time.Duration // until then the network holds all answers back
 	calls    int
+	polls    int // the requests that say that they have waited
 }
 
 // call is one call of the store.
@@ -99,6 +100,9 @@ func (s *server) row(name string) store.Lease {
 
 // acquire returns nil for a grant.
 func (s *server) acquire(c store.Claim) *store.HeldError {
+	if c.Waited > 0 {
+		s.polls++
+	}
 	place := c.Place()
 	d := store.Decide(c, s.now(), s.row(c.Name), s.row(place))
 	if d.Refusal == nil {
