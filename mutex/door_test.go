@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
@@ -21,33 +22,27 @@ import (
 func TestDoorIsSlowOnlyWhileItIsCrowded(t *testing.T) {
 	const wait = time.Millisecond
 	slow := func(d *door) bool { return d.tooSlowFor(time.Unix(0, 0), time.Unix(0, 0).Add(3*wait)) }
-	// enter takes a caller inside, who has waited behind this many others.
-	enter := func(others int64) *door {
-		d := new(door)
-		d.lock()
-		d.callers.Add(others - 1)
-		var caller sync.WaitGroup
-		caller.Go(d.lock)
-		for !waitsAtADoor() {
-			runtime.Gosched()
-		}
-		time.Sleep(wait)
-		d.unlock()
-		caller.Wait()
-		return d
-	}
-	require.False(t, slow(enter(crowd-2)), "few callers")
+	d := new(door)
+	d.callers.Store(crowd - 2)
+	d.mu.Lock()
+	d.pass(func() { require.False(t, slow(d), "few callers do not wait") })
 
-	d := enter(crowd)
-	require.True(t, slow(d))
-	d.unlock()
+	d.callers.Store(crowd - 1)
+	var caller sync.WaitGroup
+	caller.Go(func() { d.pass(func() { assert.True(t, slow(d)) }) })
+	for !waitsAtADoor() {
+		runtime.Gosched()
+	}
+	time.Sleep(wait)
+	d.mu.Unlock()
+	caller.Wait()
 	require.False(t, slow(d), "the crowd has gone")
 }
 
 func waitsAtADoor() bool {
 	stacks := make([]byte, 1<<20)
 	for stack := range bytes.SplitSeq(stacks[:runtime.Stack(stacks, true)], []byte("\n\n")) {
-		if bytes.Contains(stack, []byte("(*door).lock")) && bytes.Contains(stack, []byte("(*Mutex).Lock")) {
+		if bytes.Contains(stack, []byte("(*door).pass")) && bytes.Contains(stack, []byte("(*Mutex).Lock")) {
 			return true
 		}
 	}

@@ -15,11 +15,12 @@ import (
 
 // leave removes a caller whose context has ended, and returns why it has no lock.
 func (c *Client) leave(d *door, l *waitList, w *waiter) error {
-	d.lock()
-	c.mu.Lock()
-	why := l.remove(w)
-	c.mu.Unlock()
-	d.unlock()
+	var why error
+	d.pass(func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		why = l.remove(w)
+	})
 	if why != nil {
 		return why
 	}

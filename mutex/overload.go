@@ -25,7 +25,7 @@ type admission struct {
 	probe *time.Timer // runs while tickets wait
 }
 
-// door is locked before Client.mu by the callers of one lane who come or leave. So answers and Unlocks never queue for that
+// door stands before Client.mu for the callers of one lane who come or leave. So answers and Unlocks never queue for that
 // mutex behind thousands of callers, nor do handlers behind a batch.
 //
 // If the client's processor is the limit, callers queue here, where the gate cannot see them. They would reach it with too
@@ -41,21 +41,19 @@ type door struct {
 // crowd is more callers than one statement serves. If fewer wait for long, the machine is busy with something else.
 const crowd = store.MaxBatch + 1
 
-func (d *door) lock() {
-	if d.callers.Add(1) < crowd {
+// pass calls f, one caller at a time if there is a crowd. Without one it takes no mutex: beside a batch, a handler may get no
+// CPU time for a second, and would keep out all others.
+func (d *door) pass(f func()) {
+	if d.callers.Add(1) >= crowd {
+		came := time.Now()
 		d.mu.Lock()
-		return
+		defer d.mu.Unlock()
+		d.waited.Store(int64(time.Since(came)))
 	}
-	came := time.Now()
-	d.mu.Lock()
-	d.waited.Store(int64(time.Since(came)))
-}
-
-func (d *door) unlock() {
+	f()
 	if d.callers.Add(-1) < crowd {
 		d.waited.Store(0)
 	}
-	d.mu.Unlock()
 }
 
 // tooSlowFor reports whether the door takes more than a quarter of a caller's time.

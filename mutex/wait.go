@@ -53,13 +53,13 @@ func (c *Client) wait(ctx context.Context, name string, set *Set, o options, t t
 		return result{err: errwrap.ContextError(w.parent)}
 	}
 	var q *waitList
-	door.lock()
-	if set == nil {
-		q, err = c.enqueue(name, w)
-	} else {
-		q, err = set.enqueue(w)
-	}
-	door.unlock()
+	door.pass(func() {
+		if set == nil {
+			q, err = c.enqueue(name, w)
+		} else {
+			q, err = set.enqueue(w)
+		}
+	})
 	if err != nil {
 		return result{err: err}
 	}

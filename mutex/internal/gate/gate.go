@@ -33,7 +33,7 @@ type Gate struct {
 // Need describes a caller for whom a request would be sent.
 type Need struct {
 	Urgent   bool      // the process is next in line for the name, or has just seen that a name of its set is free
-	Since    time.Time // when it came; for the most patient caller, when the newest one came
+	Since    time.Time // when it came; for the most patient caller, when the newest caller of its name came
 	Deadline time.Time // when the caller stops waiting for an answer; zero: never
 }
 
@@ -81,7 +81,9 @@ func (g *Gate) enter(now time.Time, t *Ticket, e *entry, need Need) bool {
 		return true
 	}
 	revived := e.list == &g.lanes[e.lane].aside && !e.pressed(now) // by a new caller
-	if arrives || revived || to != e.lane {
+	// With less time it would block its lane, and once urgent it must not wait behind a batch. With more time it keeps its turn.
+	moves := to != e.lane && to != unlimitedLane && (to < e.lane || e.lane < limitedLane)
+	if arrives || revived || moves {
 		e.lane = to
 		e.moveTo(&l.queue)
 		// An overload lasts until the lane has not been full for four times its callers' time. A shorter lull may only mean
@@ -183,8 +185,8 @@ func (g *Gate) Send(now time.Time) Call {
 // Release counts a release or a clean-up, until [Gate.End]. These never wait here. But they take room from requests:
 // otherwise a store could grant faster than it releases.
 func (g *Gate) Release(now time.Time) Call {
-	if g.calls++; g.calls == 1 {
-		g.limit.heard = now // an idle store has not stalled
+	if g.calls++; g.calls == 1 && g.limit.latest <= g.limit.quick() {
+		g.limit.heard = now // the store has answered well, and was then idle: that is no stall
 	}
 	return Call{sent: now, load: g.calls, ended: g.limit.ended}
 }

@@ -134,6 +134,32 @@ func TestEntryLeavesALaneThatItWouldBlock(t *testing.T) {
 	}
 }
 
+func TestEntryKeepsItsTurnWhenItGetsMoreTime(t *testing.T) {
+	r := full(t)
+	r.wait(0, "first", limited(0))
+	r.wait(0, "second", limited(0))
+	r.wait(0, "job", Need{})
+	r.wait(1, "job", limited(1))
+	r.wait(2, "first", Need{Since: at(2), Deadline: at(5000)})
+	r.wait(3, "first", limited(3))
+	require.Equal(t, []string{"first", "second", "job"}, r.open(4, 0))
+}
+
+func TestDeadlineInCenturiesFitsLikeNone(t *testing.T) {
+	l := limit{rate: 1000, least: ms}
+	require.Greater(t, l.inTime(at(0), at(0).AddDate(1000, 0, 0)), maxCalls)
+}
+
+func TestOutageLastsBetweenCallsButIdlenessIsNone(t *testing.T) {
+	var g Gate
+	g.End(at(1), g.Send(at(0)), Granted)
+	lost := g.Send(at(5000))
+	require.False(t, g.Stalls(at(5001)))
+	g.End(at(6000), lost, Unanswered)
+	g.Send(at(9000))
+	require.True(t, g.Stalls(at(9001)))
+}
+
 func TestLimitFollowsARound(t *testing.T) {
 	for name, test := range map[string]struct {
 		backlog bool

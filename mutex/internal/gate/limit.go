@@ -52,8 +52,8 @@ type limit struct {
 	ended    int           // the calls that have ended so far
 	heldBack time.Time     // when the gate last sent a request that had waited
 	slow     time.Time     // when the store was last slow
-	latest   time.Duration // how long the last answer took
-	heard    time.Time     // when it came, or when an idle store got a call
+	latest   time.Duration // how long the last answer took, or the wait for one that was given up
+	heard    time.Time     // when the last answer came, or when an idle store got a call
 }
 
 // answers sums up some answers.
@@ -97,7 +97,7 @@ func (l *limit) inTime(now, deadline time.Time) int {
 	if deadline.IsZero() {
 		return math.MaxInt
 	}
-	return l.callsIn((deadline.Sub(now) + l.least) / 2)
+	return l.callsIn(deadline.Sub(now)/2 + l.least/2) // the sum itself may overflow
 }
 
 // guess returns how many requests may be in flight although the store has not shown that it can answer them.
@@ -118,7 +118,7 @@ func (l *limit) observe(now time.Time, c Call, outcome Outcome) {
 	took := max(now.Sub(c.sent), time.Microsecond)
 	switch l.ended++; {
 	case outcome <= Released:
-		if l.heard.Before(l.began) { // in an outage: its first few answers must not make a round of their own
+		if l.heard.Before(l.began) { // the round began in an outage, so its time counts from this answer
 			l.began = now
 		}
 		if l.heard, l.latest = now, took; l.least == 0 {
@@ -126,7 +126,8 @@ func (l *limit) observe(now time.Time, c Call, outcome Outcome) {
 		}
 	case outcome == Untimed, took <= l.quick():
 		return
-	default: // it was given up late, and counts: in a long queue all may be, and then no answer ever tells
+	default: // a request that was given up late counts too: behind a long queue, none may ever be answered
+		l.latest = took
 	}
 	// The answers of a shared statement come together, and belong in one round. So a round lasts for some time.
 	if round := l.round(); round.count >= minRound && now.Sub(l.began) >= round.meanTime()/2 {

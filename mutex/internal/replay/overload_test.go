@@ -202,7 +202,6 @@ func TestSlowReleasesHoldRequestsBack(t *testing.T) {
 		w.after(time.Duration(i)*time.Second/capacity/10, func() { p.lock(strconv.Itoa(i), second, work, func(bool) {}) })
 	}
 	w.run(time.Hour)
-	t.Log(w.slowest)
 	require.Less(t, w.slowest, unlockLimit)
 }
 
