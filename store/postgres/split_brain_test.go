@@ -1,7 +1,6 @@
 package postgres_test
 
 import (
-	"errors"
 	"testing"
 	"time"
 
@@ -41,6 +40,9 @@ func TestOldPrimaryReturnsAfterAPromotion(t *testing.T) {
 	dsn := withHosts(old.Address(), next.Address())
 	asleep, holder := open(t, dsn, postgres.Config{}), open(t, dsn, postgres.Config{})
 	require.NoError(t, acquire(t, asleep))
+	// A grant starts a sweep in the background. If that ran after the promotion, this store would follow the failover,
+	// and would then rightly ignore the old primary.
+	postgres.AwaitSweep(asleep)
 
 	require.NoError(t, old.Stop())
 	require.NoError(t, next.Promote())
@@ -52,13 +54,7 @@ func TestOldPrimaryReturnsAfterAPromotion(t *testing.T) {
 	both := "split brain: " + old.Address() + ` \(timeline 1, .* and ` + next.Address() + ` \(timeline 2, `
 	fresh := open(t, dsn, postgres.Config{})
 	refuses(t, fresh, both)
-	// This store sees both primaries too, unless its background work has already followed the failover. In that case it
-	// finds the holder's row. The old primary would grant the name.
-	asleep.CloseIdleConnections()
-	if _, err = asleep.Acquire(t.Context(), claim("job", time.Hour)); !errors.Is(err, store.ErrHeld) {
-		require.ErrorIs(t, err, store.ErrUnavailable)
-		require.Regexp(t, both, err.Error())
-	}
+	refuses(t, asleep, both)
 	for _, host := range []*pgtest.Server{old, next} {
 		f := finding(t, fresh, "host "+host.Address())
 		require.True(t, f.Problem)
