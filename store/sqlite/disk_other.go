@@ -2,5 +2,7 @@
 
 package sqlite
 
-// diskOf is not implemented on these systems, so [Store.Diagnose] has no findings about the disk.
+// diskOf reports that the disk is unknown. The system call that names a file system differs among the remaining
+// systems, such as the BSDs, and the store is not tested on any of them. Locks do not depend on the result, but
+// [Store.Diagnose] and [Store.Advice] cannot warn about a network file system or a full disk there.
 func diskOf(string) (d disk, ok bool) { return d, false }
