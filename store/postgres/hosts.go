@@ -210,8 +210,12 @@ const testCommitSQL = `SELECT ` + durable + `;
 INSERT INTO %[1]s (name, owner, acquired, renewed, expires) VALUES ('%[2]s', 'probe', now(), now(), now());
 DELETE FROM %[1]s WHERE name = '%[2]s'`
 
-// testCommit implements [hosts.Session.Commit]. If the server refuses the statement, as it does for a read-only user,
-// the test passes merely because the server has responded.
+// testCommit implements [hosts.Session.Commit]. If the server refuses the statement for any reason, the test passes
+// merely because the server has responded.
+//
+// A refusal, such as a missing privilege or a lock timeout, comes before the wait for the standbys, so it does not show
+// that the primary has lost them. The primary may still commit for other users, or a moment later. If the test failed, a
+// scan would overlook one side of a split brain and grant locks on the other side.
 func (p *pool) testCommit(ctx context.Context, conn *pgconn.PgConn) error {
 	name := fmt.Sprint("leasehold/probe/", rand.Uint64()) //nolint:gosec // it only keeps tests from waiting for each other
 	err := conn.Exec(ctx, fmt.Sprintf(testCommitSQL, p.table, name)).Close()

@@ -90,6 +90,29 @@ func TestOldPrimaryWithoutStandbysIsNotBelieved(t *testing.T) {
 	require.NoError(t, acquire(t, open(t, dsn, postgres.Config{})))
 }
 
+func TestPrimaryThatRefusesTheTestCommitIsStillOneSideOfASplitBrain(t *testing.T) {
+	pace.Long(t)
+	t.Parallel()
+	old := pgtest.Start(t, "synchronous_standby_names = 'ANY 1 (follower)'")
+	old.Standby(t, "follower", "")
+	holder := ready(t, old.DSN(), postgres.Config{})
+	promoted := old.Standby(t, "promoted", "")
+	require.NoError(t, promoted.Set("synchronous_standby_names", ""))
+	require.NoError(t, promoted.Promote())
+	held := claim("job", time.Hour)
+	_, err := holder.Acquire(t.Context(), held)
+	require.NoError(t, err)
+
+	maintenance := begin(t, home{dsn: old.DSN()})
+	maintenance.exec("LOCK TABLE leasehold.leases")
+	dsn := withHosts(old.Address(), promoted.Address()) + "&lock_timeout=1"
+	refuses(t, open(t, dsn, postgres.Config{}), "split brain")
+	require.Contains(t, old.Log(), "canceling statement due to lock timeout")
+
+	maintenance.exec("ROLLBACK")
+	renews(t, holder, held)
+}
+
 func TestStoreStaysWithItsSystem(t *testing.T) {
 	pace.Long(t)
 	t.Parallel()
