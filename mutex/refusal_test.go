@@ -161,7 +161,10 @@ func TestNestedOverClients(t *testing.T) {
 	})
 
 	bubble(t, "another waiter is refused later", func(t *testing.T) {
-		onlyNames(t, "a survey shows the holder sooner")
+		wait := 400 * time.Millisecond // until the delayed request is refused
+		if onSets(t) {
+			wait = 0 // a set has already seen the holder in its survey
+		}
 		r := newRig(t)
 		a, b := r.client(three()), r.client(three())
 		g := mustLock(t, a, "job")
@@ -175,7 +178,7 @@ func TestNestedOverClients(t *testing.T) {
 		start := time.Now()
 		_, err := via(t, b).Lock(g.Context(), "job")
 		require.ErrorIs(t, err, ErrNested)
-		assert.Equal(t, 400*time.Millisecond, time.Since(start), "ErrNested comes with the refusal")
+		assert.Equal(t, wait, time.Since(start), "ErrNested comes as soon as the holder is known")
 		wg.Wait()
 		require.NoError(t, g.Unlock())
 	})

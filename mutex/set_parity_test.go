@@ -37,13 +37,6 @@ func TestSetsBehaveAsNamesDo(t *testing.T) {
 
 func onSets(t *testing.T) bool { return strings.HasPrefix(t.Name(), "TestSetsBehaveAsNamesDo/") }
 
-// onlyNames skips a test for sets, because they deliberately behave differently there.
-func onlyNames(t *testing.T, why string) {
-	if onSets(t) {
-		t.Skip(why)
-	}
-}
-
 // locker is what the tests of Lock call.
 type locker interface {
 	Lock(ctx context.Context, name string, opts ...Option) (*Guard, error)
