@@ -8,6 +8,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/guard"
 	"github.com/aaravsoft/leasehold/internal/jobs"
+	"github.com/aaravsoft/leasehold/internal/progress"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -86,7 +87,7 @@ func jobError(op, name string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("mutex: %s %.200q: %w", op, name, err)
+	return progress.WithoutWork(fmt.Errorf("mutex: %s %.200q: %w", op, name, err))
 }
 
 // jobsLeftBehind returns the errors that Close reports for unfinished pauses and missing records.

@@ -76,13 +76,24 @@ func ofUnmarked(e *store.UnavailableError) State {
 	return Unstated
 }
 
+// WithoutWork returns the error of a call that runs no work, such as reading a job's history. It keeps a state that err
+// already has.
+func WithoutWork(err error) error {
+	if Of(err) == Unstated {
+		return Mark(err, NotStarted)
+	}
+	return err
+}
+
 // AfterStart returns the error of work that has run, and makes sure that it no longer looks safe to retry.
 //
 // Applications compare the errors of their work with == and type assertions, so AfterStart returns err itself whenever it
 // can. If err wraps the failure of a nested Lock, the state of that failure is advanced in place. AfterStart wraps only an
-// error that has no state, but whose class would invite a retry.
+// error that has no state, but whose class would invite a retry. The bare values ErrHeld and ErrUnavailable are the
+// exception: they must remain equal to themselves, so they still look safe to retry.
 func AfterStart(err error) error {
 	switch state := Of(err); {
+	case err == store.ErrHeld, err == store.ErrUnavailable: //nolint:errorlint // only the bare values
 	case state == NotStarted:
 		if m, ok := errors.AsType[*marked](err); ok {
 			m.state.CompareAndSwap(int32(NotStarted), int32(Started))

@@ -39,6 +39,13 @@ func (r *rig) locked(h http.HandlerFunc, opts ...mutex.Option) http.Handler {
 	return mutexhttp.Middleware(r.Client, func(r *http.Request) string { return r.URL.Path[1:] }, opts...)(h)
 }
 
+// closedClient returns a second client, which has been closed.
+func (r *rig) closedClient() *mutex.Client {
+	c := mutextest.New(r.t, mutex.Config{}).Client
+	require.NoError(r.t, c.Close(context.Background()))
+	return c
+}
+
 func serve(h http.Handler, path string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	w.Header().Set("Vary", "Origin") // as an outer middleware does
@@ -103,6 +110,10 @@ func TestRefusals(t *testing.T) {
 		refused(t, serve(r.locked(done), "/job"), http.StatusServiceUnavailable, "1")
 		assert.Contains(t, r.log.String(), "level=WARN")
 	})
+	bubble(t, "after Close", func(t *testing.T, r *rig) {
+		require.NoError(t, r.Client.Close(t.Context()))
+		refused(t, serve(r.locked(done), "/job"), http.StatusServiceUnavailable, "1")
+	})
 	bubble(t, "a bad name", func(t *testing.T, r *rig) {
 		for _, path := range []string{"/", "/42%20", "/%00", "/%ff", "/" + strings.Repeat("x", 201)} {
 			refused(t, serve(r.locked(done), path), http.StatusBadRequest, "")
@@ -164,6 +175,14 @@ func TestRetryAfterIsSetOnlyIfTheWorkHasNotStarted(t *testing.T) {
 			go func() { _ = r.Client.Close(context.Background()) }()
 			synctest.Wait()
 			return r.Client.Do(context.Background(), "other", nothing)
+		},
+		"Holder after Close": func(_ context.Context, r *rig) error {
+			_, _, err := r.closedClient().Holder(context.Background(), "other")
+			return err
+		},
+		"History after Close": func(_ context.Context, r *rig) error {
+			_, err := r.closedClient().History(context.Background(), "other")
+			return err
 		},
 		"from a fake": func(context.Context, *rig) error { return mutex.ErrHeld },
 	} {
