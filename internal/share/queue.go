@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"sync"
 	"time"
 
@@ -45,6 +44,7 @@ type Queue[R, A any] struct {
 	waiting list.List      // of *entry, in order of arrival
 	senders []*entry[R, A] // in order of their start
 	latest  time.Duration  // how long the latest successful statement took
+	carried int            // how many requests that statement carried
 	timer   *time.Timer    // runs only while requests are waiting
 }
 
@@ -66,6 +66,7 @@ type entry[R, A any] struct {
 	// Queue.mu guards these fields.
 	element *list.Element // nil once the request has left Queue.waiting
 	started time.Time     // when it became a sender; zero if it never did
+	yields  bool          // it became a sender under load: it had to wait, or the latest statement carried several requests
 	taken   int           // the number of requests in its statement; zero until it has a connection
 }
 
@@ -96,7 +97,7 @@ func (e *entry[R, A]) canceled() bool {
 func (q *Queue[R, A]) Do(ctx context.Context, request R) (response A, err error) {
 	e := &entry[R, A]{request: request, blocked: &blocked{canceled: ctx.Done(), wake: make(chan struct{})}}
 	e.done = func(a A, failure error) { response, err = a, failure }
-	waited := q.add(e)
+	q.add(e)
 	select {
 	case <-e.blocked.wake:
 	case <-e.blocked.canceled:
@@ -107,9 +108,6 @@ func (q *Queue[R, A]) Do(ctx context.Context, request R) (response A, err error)
 	}
 	if e.started.IsZero() {
 		return response, withContextError(err, ctx.Err())
-	}
-	if waited {
-		yieldToNewCallers()
 	}
 	q.send(ctx, e)
 	return response, err
@@ -138,17 +136,12 @@ func (q *Queue[R, A]) Len() int {
 
 var errQueued = errors.New("not sent, because earlier calls waited for the database")
 
-// yieldToNewCallers yields the processor to the callers that the previous statement has just woken. They are about to
-// add requests, need only a little CPU time for that, and make the next statement larger.
-func yieldToNewCallers() { runtime.Gosched() }
-
-// add queues a request, and reports whether it has to wait.
-func (q *Queue[R, A]) add(e *entry[R, A]) (waits bool) {
+// add queues a request.
+func (q *Queue[R, A]) add(e *entry[R, A]) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	e.element = q.waiting.PushBack(e)
 	q.admit(e)
-	return e.element != nil
 }
 
 // leave removes a request, and reports whether it was still waiting.
@@ -183,12 +176,12 @@ func (q *Queue[R, A]) admit(arrived *entry[R, A]) {
 		}
 		e := q.waiting.Front().Value.(*entry[R, A])
 		q.remove(e)
-		e.started = time.Now()
+		e.started, e.yields = time.Now(), e != arrived || q.carried > 1
 		q.senders = append(q.senders, e)
 		if e.blocked != nil {
 			close(e.blocked.wake)
 		} else {
-			go q.sendForCall(e, e != arrived)
+			go func() { q.send(e.call.Context(), e) }()
 		}
 	}
 	if q.timer != nil {
@@ -197,14 +190,14 @@ func (q *Queue[R, A]) admit(arrived *entry[R, A]) {
 }
 
 // hasRoom reports whether another statement should start beside those in flight. It must be at least half as large as
-// the newest one, because a statement costs as much as many requests, and small statements would take the server's time
-// away from large ones.
+// the newest one, and as the latest that has returned, because a statement costs as much as many requests, and small
+// statements would take the server's time away from large ones.
 func (q *Queue[R, A]) hasRoom() bool {
 	if len(q.senders) == 0 {
 		return true
 	}
 	newest := q.senders[len(q.senders)-1].taken
-	return len(q.senders) < q.Slots && newest > 0 && q.waiting.Len() >= newest/2
+	return len(q.senders) < q.Slots && newest > 0 && q.waiting.Len() >= max(newest, q.carried)/2
 }
 
 // overdue returns the moment at which even the newest statement in flight has taken too long. Each statement beyond

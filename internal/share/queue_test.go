@@ -222,6 +222,27 @@ func TestSmallStatementDoesNotStartBesideALargeOne(t *testing.T) {
 	})
 }
 
+// The callers that a large statement has served come back one by one. The first two must not fill both slots.
+func TestSmallStatementsDoNotFillTheSlotsAfterALargeOne(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.Slots = 2
+		connected := make(chan struct{})
+		r.connect = func(context.Context) error { <-connected; return nil }
+		for _, name := range []string{"a", "b", "c", "d"} {
+			r.call(t.Context(), name)
+		}
+		close(connected)
+		r.expect("a", "b", "c", "d") <- nil
+		synctest.Wait()
+
+		r.call(t.Context(), "e")
+		defer close(r.expect("e"))
+		r.call(t.Context(), "f")
+		r.call(t.Context(), "g")
+		r.expect("f", "g") <- nil
+	})
+}
+
 // Users may open one store for many tests. A channel that is kept for the next caller would crash the second of them.
 func TestQueueOutlivesASynctestBubble(t *testing.T) {
 	q := share.Queue[string, string]{Slots: 1, Send: func(_ context.Context, take func() []string) ([]string, error) { return take(), nil }}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"time"
 
@@ -13,16 +14,13 @@ import (
 
 var errSenderPanicked = errors.New("the call that sent the batched statement has panicked")
 
-// sendForCall is the goroutine of a sender that came through Start, and so has no goroutine of its own.
-func (q *Queue[R, A]) sendForCall(sender *entry[R, A], waited bool) {
-	if waited {
-		yieldToNewCallers()
-	}
-	q.send(sender.call.Context(), sender)
-}
-
 // send sends one statement for the sender and the waiting requests, and gives each of them its outcome.
 func (q *Queue[R, A]) send(ctx context.Context, sender *entry[R, A]) {
+	// Under load, a statement has just woken other callers. They are about to add requests, and need only a little CPU
+	// time for that, so let them run first.
+	if sender.yields {
+		runtime.Gosched()
+	}
 	var others []*entry[R, A]
 	var requests []R
 	var responses []A
@@ -98,7 +96,7 @@ func (q *Queue[R, A]) retire(sender *entry[R, A], succeeded bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if succeeded {
-		q.latest = time.Since(sender.started)
+		q.latest, q.carried = time.Since(sender.started), sender.taken
 	}
 	q.senders = slices.DeleteFunc(q.senders, func(e *entry[R, A]) bool { return e == sender })
 	q.admit(nil)
