@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -100,6 +101,9 @@ func (s *Store) sendClaims(ctx context.Context, statement claimStatement, take f
 		}
 		return err
 	})
+	if err == nil && !statement.release && slices.ContainsFunc(results, func(a attempt) bool { return a.state == "granted" }) {
+		s.sweeper.Start(s.sweep)
+	}
 	return results, err
 }
 

@@ -14,12 +14,7 @@ type async = call.Async
 // its first statement does not succeed outright.
 func (s *Store) newStarter() call.Starter {
 	acquire := &share.Route[attempt, store.Lease]{
-		Settle: func(_ store.Claim, a attempt) (store.Lease, bool) {
-			if a.state != "granted" {
-				return store.Lease{}, false
-			}
-			return s.granted(a), true
-		},
+		Settle: func(_ store.Claim, a attempt) (store.Lease, bool) { return a.lease, a.state == "granted" },
 		Resume: s.resumeAcquire,
 	}
 	release := &share.Route[outcome, []store.Result]{
