@@ -33,7 +33,7 @@ type Control struct {
 
 	mu           sync.Mutex // after newControl, never held while user code runs
 	state        state
-	timer        *time.Timer // fires at the next transition that is due, or earlier
+	timer        *time.Timer // fires at the next transition that is due, or earlier; nil once the guard is lost or unlocked
 	unwatchClock func()
 
 	notifying sync.Mutex // held while onChange runs; must be taken before mu
@@ -172,11 +172,12 @@ func (c *Control) change(f func(s *state, now clock.Instant)) state {
 		f(&c.state, now)
 	}
 	s := c.state
-	if s.over() {
+	if !s.over() {
+		c.arm(now)
+	} else if c.timer != nil {
 		c.timer.Stop()
 		c.unwatchClock()
-	} else {
-		c.arm(now)
+		c.timer = nil
 	}
 	c.mu.Unlock()
 
