@@ -106,7 +106,7 @@ func (p *planner) remove(s *schedule) {
 }
 
 func (p *planner) all() (all []*schedule) {
-	for _, g := range p.groups {
+	for _, g := range &p.groups {
 		if g != nil {
 			all = append(all, g.members...)
 		}
@@ -116,7 +116,7 @@ func (p *planner) all() (all []*schedule) {
 
 // next returns the rounds to send now, and when to call next again.
 func (p *planner) next(now time.Duration) (rounds []round, wake time.Duration) {
-	for _, g := range p.groups {
+	for _, g := range &p.groups {
 		if g == nil {
 			continue
 		}
@@ -137,7 +137,7 @@ func (p *planner) next(now time.Duration) (rounds []round, wake time.Duration) {
 // wake returns the next time at which something may be due.
 func (p *planner) wake() time.Duration {
 	wake := never
-	for _, g := range p.groups {
+	for _, g := range &p.groups {
 		if g != nil {
 			wake = min(wake, g.round, g.retry)
 		}
