@@ -43,9 +43,9 @@ func (l *Lease) KeepAlive(ctx context.Context, renewer *heartbeat.Renewer) (*gua
 			// must not delete anything, and the old row is left to expire.
 			return store.ErrLost
 		}
-		found, err := t.TryRelease(ctx)
+		holder, err := t.TryRelease(ctx)
 		if errors.Is(err, store.ErrLost) {
-			return &guard.LostError{Reason: guard.ReasonFor(claim.Owner, found), Err: err}
+			return &guard.LostError{Reason: guard.ReasonFor(claim.Owner, store.Lease{Owner: holder}), Err: err}
 		}
 		return err
 	}

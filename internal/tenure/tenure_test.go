@@ -165,9 +165,9 @@ func TestRelease(t *testing.T) {
 		r.Hold()
 		_, err = r.mem.Break(r.Context(), "job", "me/1")
 		require.NoError(r, err)
-		row, err := r.Release(time.Second, 0)
+		holder, err := r.Release(time.Second, 0)
 		require.ErrorIs(r, err, store.ErrLost)
-		require.Equal(r, store.BrokenOwner("me/1"), row.Owner)
+		require.Equal(r, store.BrokenOwner("me/1"), holder)
 		require.Zero(r, r.rows())
 	})
 	bubble(t, "a next-waiter row is released too", func(r *rig) {

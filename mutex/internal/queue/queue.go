@@ -164,7 +164,7 @@ func (q *Queue) ask(now time.Time, first *Caller, s *Step) {
 	// The first request reports no waiting time, even if the limiter has delayed it. Otherwise the store would batch it
 	// with the polls, which need more statements and more expensive ones, and releases would fall behind.
 	if q.owner.since.IsZero() {
-		q.owner.since = q.nth(0).joined
+		q.owner.since = q.First().joined
 	} else {
 		s.Waited = now.Sub(q.owner.since)
 	}

@@ -32,7 +32,7 @@ type summary struct {
 }
 
 // lastDeadline returns the Deadline of the most patient caller.
-func (s summary) lastDeadline() time.Time {
+func (s *summary) lastDeadline() time.Time {
 	if s.patient {
 		return time.Time{}
 	}
@@ -60,11 +60,14 @@ func (s summary) plus(t summary) summary {
 	}
 }
 
-func (n *node) summary() summary {
+var nobody summary
+
+// summary returns the summary of the tree, which must not be modified.
+func (n *node) summary() *summary {
 	if n == nil {
-		return summary{}
+		return &nobody
 	}
-	return n.sum
+	return &n.sum
 }
 
 // search adds up the callers from the front until enough returns true. It returns the caller at which that happened, or
@@ -80,7 +83,7 @@ func (n *node) search(enough func(summary) bool) (_ *Caller, front summary) {
 		return n.caller, summary{}
 	}
 	for {
-		left := front.plus(n.left.summary())
+		left := front.plus(*n.left.summary())
 		if n.left != nil && enough(left) {
 			n = n.left
 			continue
@@ -139,6 +142,6 @@ func concat(front, back *node) *node {
 }
 
 func (n *node) summarize() *node {
-	n.sum = n.left.summary().plus(n.caller.summary()).plus(n.right.summary())
+	n.sum = n.left.summary().plus(n.caller.summary()).plus(*n.right.summary())
 	return n
 }
