@@ -14,6 +14,7 @@ import (
 type link struct {
 	run    *run
 	client *client
+	table  store.Store // the way to the run's table for Acquire and Release; see [run.batches]
 
 	mu        sync.Mutex
 	dice      dice
@@ -157,7 +158,7 @@ func (r *run) arrive(s *statement, err error) {
 }
 
 func (l *link) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
-	row, err := send(ctx, l, "acquire", []store.Claim{c}, func(ctx context.Context) (store.Lease, error) { return l.run.table.Acquire(ctx, c) })
+	row, err := send(ctx, l, "acquire", []store.Claim{c}, func(ctx context.Context) (store.Lease, error) { return l.table.Acquire(ctx, c) })
 	if errors.Is(err, store.ErrHeld) && c.Name == l.run.job.name && c.TTL > ttl { // the job's claim, not a reader's
 		l.noteRefusal()
 	}
@@ -169,7 +170,7 @@ func (l *link) Renew(ctx context.Context, claims []store.Claim) ([]store.Result,
 }
 
 func (l *link) Release(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
-	return send(ctx, l, "release", claims, func(ctx context.Context) ([]store.Result, error) { return l.run.table.Release(ctx, claims) })
+	return send(ctx, l, "release", claims, func(ctx context.Context) ([]store.Result, error) { return l.table.Release(ctx, claims) })
 }
 
 func (l *link) Finish(ctx context.Context, c store.Claim, hold time.Duration) (store.Lease, error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/testkit/callpath"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -100,6 +101,10 @@ func newRun(seed uint64, s site) *run {
 	r.db = sql.OpenDB(faultyConnector{s})
 	return r
 }
+
+// batches reports whether the run uses call records and batched statements, as a client does with the stores of this
+// module. The other runs call the store's blocking methods. Bit 0 of the seed is not used, because it selects the failover.
+func (r *run) batches() bool { return r.seed&2 != 0 }
 
 // play generates the service from the seed, runs it, and makes the comparisons.
 func (r *run) play(t *testing.T) {
@@ -216,9 +221,13 @@ func (r *run) replace(p *process) (old *client) {
 	}
 	p.starts++
 	c := &client{instance: fmt.Sprint(p.name, ".", p.starts)}
-	c.link = &link{run: r, client: c, dice: p.dice.fork()}
+	c.link = &link{run: r, client: c, table: r.table, dice: p.dice.fork()}
+	var st store.Store = c.link
+	if r.batches() {
+		st, c.link.table = callpath.Batched(st), callpath.Records(r.table)
+	}
 	var err error
-	if c.Client, err = mutex.New(c.link, mutex.Config{TTL: ttl, Instance: c.instance}); err != nil {
+	if c.Client, err = mutex.New(st, mutex.Config{TTL: ttl, Instance: c.instance}); err != nil {
 		panic(err)
 	}
 	old, p.client = p.client, c
