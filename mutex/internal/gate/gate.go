@@ -4,7 +4,8 @@
 // Without a limit, requests queue inside the store until every grant arrives after its caller has given up. With one,
 // they queue in the client, where they cost nothing: a waiting request uses no goroutine or connection.
 //
-//   - limit.go finds out how many calls may be in flight, which is just enough to keep the store busy.
+//   - limit.go finds out how many calls may be in flight, which is just enough to keep the store busy. round.go
+//     measures the throughput and the latency for it.
 //   - The other requests wait in lanes, which are queues for callers with similar deadlines. The lanes take turns (this
 //     file).
 //   - lane.go notices when a lane cannot serve all its callers in time. Only then does load shedding begin.
@@ -90,7 +91,7 @@ func (g *Gate) enter(now time.Time, t *Ticket, e *entry, need Need) bool {
 // passes reports whether a new entry need not wait in lane l. It overtakes no entry that fits, because Open has already
 // woken those. If the store has caught up, passes also ends the lane's overload, so that the next burst gets its chance.
 func (g *Gate) passes(now time.Time, l *lane, e *entry) bool {
-	if l.queue.Len() > 0 || !g.fits(now, l, e) {
+	if l.queue.Len() > 0 || !g.fits(now, e) {
 		return false
 	}
 	if now.Before(l.overloaded) && l.aside.Len() == 0 && g.calls <= g.limit.callsIn(g.limit.target()/4) {
@@ -133,6 +134,9 @@ func (g *Gate) Leave(t *Ticket) {
 func (g *Gate) Open(now time.Time) {
 	for e := g.next(now); e != nil; e = g.next(now) {
 		g.admitted, g.limit.heldBack = e.ticket, now
+		if suffered := now.Before(g.lanes[e.lane].overloaded) || now.Sub(e.since) > g.limit.normal(); suffered && !g.limit.draining(now) {
+			g.limit.starved = now
+		}
 		g.Leave(e.ticket)
 		e.ticket.Wake()
 	}
@@ -144,37 +148,32 @@ func (g *Gate) Open(now time.Time) {
 func (g *Gate) next(now time.Time) *entry {
 	for i := range Lanes {
 		turn := (g.turn + 1 + i) % Lanes
-		l := &g.lanes[turn]
-		if e := g.first(now, l); e != nil && g.fits(now, l, e) {
+		if e := g.first(now, &g.lanes[turn]); e != nil && g.fits(now, e) {
 			g.turn = turn
 			return e
 		}
 	}
 	for i := range Lanes {
-		l := &g.lanes[i]
-		if last := l.aside.Back(); last != nil && g.fits(now, l, last.Value.(*entry)) { // the last has the most time left
+		if last := g.lanes[i].aside.Back(); last != nil && g.fits(now, last.Value.(*entry)) { // the last has the most time left
 			return last.Value.(*entry)
 		}
 	}
 	return nil
 }
 
-// fits reports whether there is room for the request of an entry in lane l.
-func (g *Gate) fits(now time.Time, l *lane, e *entry) bool {
+// fits reports whether there is room for the request of an entry.
+func (g *Gate) fits(now time.Time, e *entry) bool {
 	// The calls in flight may all hang, on a dead connection or on locked rows, while the store could serve others. So
 	// if nothing moves, one more request is sent from time to time as a probe. A drain needs probes for the same
 	// reason.
 	probeDue := now.Sub(g.sent) > max(g.limit.target(), g.limit.previous/2)
-	if g.requests < g.limit.guess(now) || probeDue && (g.Stalls(now) || g.limit.draining(now)) {
+	spare := g.limit.spare(now, e.deadline)
+	if g.requests < g.limit.guess(now, spare) || probeDue && (g.Stalls(now) || g.limit.draining(now)) {
 		return true
 	}
 	// Once its batched statements are full, a SQL store queues requests separately from releases, so requests get only
-	// half of the throughput. This matters only during an overload. Before one, the throughput may still be rising.
-	inTime := g.limit.inTime(now, e.deadline)
-	if now.Before(l.overloaded) && g.requests >= max(inTime/2, fullCalls) {
-		return false
-	}
-	return g.calls < max(min(g.limit.allowed(now), inTime), minCalls)
+	// half of the throughput.
+	return g.calls < max(g.limit.allowed(now, spare), minCalls) && g.requests < max(g.limit.callsIn(spare/2), fullCalls)
 }
 
 // Waiting returns the number of entries in all lanes.
@@ -199,8 +198,8 @@ func (g *Gate) Stalls(now time.Time) bool { return now.Sub(g.limit.heard) > g.li
 // Call is a request or a release in flight.
 type Call struct {
 	sent    time.Time
-	load    int // the number of calls in flight when it was sent, including itself
-	ended   int // the number of calls that had ended when it was sent
+	load    int  // the number of calls in flight when it was sent, including itself
+	first   bool // it was sent before the first response
 	request bool
 }
 
@@ -216,10 +215,10 @@ func (g *Gate) Send(now time.Time) Call {
 // SendRelease counts a release or a cleanup as in flight, until [Gate.End] is called. Such calls never wait here, but they
 // take room from requests. Otherwise a store could grant locks faster than it releases them.
 func (g *Gate) SendRelease(now time.Time) Call {
-	if g.calls++; g.calls == 1 && g.limit.latest <= g.limit.normal() {
-		g.limit.heard = now // a store that responded promptly and was then idle is not stalling
+	if g.calls++; g.calls == 1 {
+		g.limit.wake(now)
 	}
-	return Call{sent: now, load: g.calls, ended: g.limit.ended}
+	return Call{sent: now, load: g.calls, first: g.limit.baseline == 0}
 }
 
 // Outcome says how a call has ended.

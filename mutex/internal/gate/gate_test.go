@@ -122,7 +122,15 @@ func TestOverloadEndsWhenTheStoreHasCaughtUp(t *testing.T) {
 	require.True(t, r.Admit(at(900), new(Ticket), limited(900), limited(900)))
 	r.calls = minCalls
 	r.wait(900, "a burst", limited(900))
-	require.False(t, r.rejects(900, time.Second))
+	require.False(t, r.rejects(950, time.Second))
+}
+
+func TestOverloadedLaneAcceptsABurstThatFindsItEmpty(t *testing.T) {
+	r := overloaded(t)
+	r.Leave(r.tickets["new"])
+	r.wait(900, "a burst", limited(900))
+	require.False(t, r.rejects(910, time.Second))
+	require.True(t, r.rejects(920, time.Second))
 }
 
 func TestEntryLeavesALaneThatItWouldBlock(t *testing.T) {

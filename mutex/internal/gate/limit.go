@@ -1,9 +1,7 @@
 package gate
 
 import (
-	"cmp"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/aaravsoft/leasehold/store"
@@ -31,11 +29,11 @@ const (
 	guessedRate   = 4000
 	troubleWindow = 10 * time.Second
 
-	// minRound is the smallest number of responses from which the limit draws a conclusion.
-	minRound = 8
-
 	// remeasureEvery is how often the baseline latency is measured again.
 	remeasureEvery = 20 * time.Second
+
+	// A client that has been idle for forgetAfter starts again like a new one, because the store may have changed.
+	forgetAfter = 30 * time.Second
 
 	// A latency of up to plausible is accepted as the baseline however many calls were in flight. A longer one may be a
 	// queue of the client's own making, so the time that the store needs for those calls is deducted.
@@ -61,34 +59,18 @@ type limit struct {
 	rate     float64       // the throughput in calls per second, as of its last significant change
 	aim      time.Duration // the target latency that the last round chose; [limit.target] keeps it within bounds
 	baseline time.Duration // zero until the first response
+	former   time.Duration // the baseline before the client was last idle for long
 	expires  time.Time     // requests that are sent from then on measure the baseline again
 
-	began    time.Time          // when the current round began
-	sums     [Untimed]responses // of the current round, by outcome
-	previous time.Duration      // the mean latency of the round before
+	round    round
+	previous time.Duration // the latency of the round before
+	counted  time.Time     // the time up to which round.busy has been counted
 
-	ended     int           // the number of calls that have ended so far
 	heldBack  time.Time     // when the gate last sent a request that had waited
+	starved   time.Time     // when it last sent one that had waited for long, or whose lane was overloaded
 	congested time.Time     // when there was last a sign of a queue inside the store
 	latest    time.Duration // the latency of the last response, or the age of a request that was abandoned since
 	heard     time.Time     // when the last response arrived, or when an idle store was sent a call
-}
-
-// responses is the sum of some responses.
-type responses struct {
-	count    int
-	progress int // for each response, the number of calls that ended while its call was in flight
-	took     time.Duration
-}
-
-func (r responses) latency() time.Duration { return r.took / time.Duration(max(r.count, 1)) }
-func (r responses) rate() float64          { return float64(r.progress) / r.took.Seconds() }
-
-// round returns the responses that count in the current round, which are those of the outcome that took the most time in
-// total. Only a grant waits for the disk, and quick refusals must not hide that. Nor must quick grants hide releases that
-// pile up.
-func (l *limit) round() responses {
-	return slices.MaxFunc(l.sums[:], func(a, b responses) int { return cmp.Compare(a.took, b.took) })
 }
 
 // normal returns the longest latency that is no sign of congestion: a call waits for the batched statement before its
@@ -100,58 +82,65 @@ func (l *limit) target() time.Duration { return min(max(l.aim, l.normal()), 2*l.
 
 // callsIn returns how many calls the store completes in d. A round that shows a higher throughput counts before it ends.
 func (l *limit) callsIn(d time.Duration) int {
-	rate := l.rate
-	if r := l.round(); r.count >= minRound {
-		rate = max(rate, r.rate())
-	}
-	return int(math.Ceil(rate * d.Seconds()))
+	return int(math.Ceil(max(l.rate, l.round.rate) * d.Seconds()))
 }
 
-// allowed returns how many calls may be in flight.
-func (l *limit) allowed(now time.Time) int {
-	if l.draining(now) {
-		return l.callsIn(l.baseline / 2)
-	}
-	return min(l.callsIn(l.target()), max(l.callsIn(l.normal()), maxCalls))
-}
-
-// draining reports whether the queue inside the store must run empty, so that the baseline can be measured. That is
-// necessary only if the store was recently congested while requests waited at the gate.
-func (l *limit) draining(now time.Time) bool {
-	return now.After(l.expires) && max(now.Sub(l.congested), now.Sub(l.heldBack)) <= troubleWindow
-}
-
-// inTime returns how many calls the store completes in the time that a caller can spare. That time is the baseline plus
-// half of what then remains until the deadline.
-func (l *limit) inTime(now, deadline time.Time) int {
+// spare returns the latency that a caller with this deadline can afford. That is the baseline plus half of the time that
+// then remains. The maximum of an hour prevents an overflow.
+func (l *limit) spare(now, deadline time.Time) time.Duration {
 	if deadline.IsZero() {
-		return math.MaxInt
+		return time.Hour
 	}
-	return l.callsIn(deadline.Sub(now)/2 + l.baseline/2) // halved separately, because the sum may overflow
+	return min(deadline.Sub(now)/2+l.baseline/2, time.Hour)
 }
 
-// guess returns how many requests may be in flight although the store has not shown that it can handle them.
-//
-// A new client knows nothing, and assumes a distant store. So does a client that has been idle for long, as soon as its
-// first response is overdue: the store may have moved in the meantime.
-func (l *limit) guess(now time.Time) int {
+// allowed returns how many calls may be in flight when a caller with this much time to spare sends a request.
+func (l *limit) allowed(now time.Time, spare time.Duration) int {
+	if l.draining(now) {
+		return l.callsIn(min(l.baseline/2, spare))
+	}
+	return min(l.callsIn(min(l.target(), spare)), max(l.callsIn(l.normal()), maxCalls))
+}
+
+// draining reports whether the queue inside the store must run empty, so that the baseline can be measured. A drain costs
+// throughput, so it happens only if the store was recently congested and callers have suffered from the limit.
+func (l *limit) draining(now time.Time) bool {
+	return now.After(l.expires) && max(now.Sub(l.congested), now.Sub(l.starved)) <= troubleWindow
+}
+
+// guess returns how many requests may be in flight although the store has not shown that it can handle them. Any sign of
+// a queue ends the guess. A distant store can be too slow for the caller even at a normal latency, so that is a sign too.
+func (l *limit) guess(now time.Time, spare time.Duration) int {
 	switch silence := now.Sub(l.heard); {
 	case now.Sub(l.congested) <= troubleWindow:
 		return 0
-	case l.baseline == 0, now.Sub(l.began) > remeasureEvery && silence > l.normal()-Slack/2:
+	case l.baseline == 0 && !l.congested.IsZero() && silence < 2*l.former+Slack/2:
+		// The store was congested before the client was idle. It gets no flood unless its first response is overdue.
+		return min(int(guessedRate*l.former.Seconds()), fullCalls)
+	case l.baseline == 0 && silence <= 2*plausible: // a new client knows nothing, and assumes a distant store
 		return fullCalls
-	case max(l.latest, silence) > l.normal():
+	case max(l.latest, silence, l.round.slowest().latency()) > l.normal(), l.latest > max(spare, l.baseline+Slack):
 		return 0
 	}
 	return min(int(guessedRate*l.baseline.Seconds()), fullCalls)
 }
 
+// wake records that a call is sent while no other call is in flight.
+func (l *limit) wake(now time.Time) {
+	if now.Sub(l.counted) > forgetAfter {
+		*l = limit{former: l.baseline, congested: l.congested}
+	}
+	if l.counted = now; l.latest <= l.normal() {
+		l.heard = now // a store that responded promptly and was then idle is not stalling
+	}
+}
+
 // observe records how a call has ended, while the given number of other calls are still in flight.
 func (l *limit) observe(now time.Time, c Call, outcome Outcome, others int) {
 	took := max(now.Sub(c.sent), time.Microsecond)
-	if l.ended++; outcome <= Released {
-		if l.heard.Before(l.began) { // the round began during an outage, so its time counts from this response
-			l.began = now
+	if outcome <= Released {
+		if l.round.stalled {
+			l.round, l.counted = round{}, now
 		}
 		if l.heard = now; c.request && !c.sent.Before(l.expires) {
 			l.measure(now, took, max(c.load, others))
@@ -159,25 +148,33 @@ func (l *limit) observe(now time.Time, c Call, outcome Outcome, others int) {
 	}
 	// A slow call that exceeded the limit has proved the guess wrong. Waiting for the end of the round would let the next
 	// burst in as well. The client's first calls prove nothing, because they also wait for the logins.
-	if took > l.normal() && c.ended > 0 && c.load > l.callsIn(l.target()) {
+	if took > l.normal() && !c.first && c.load > l.callsIn(l.target()) {
 		l.congested = now
 	}
 	// A request that was abandoned late counts too, because behind a long queue no request may ever get a response.
-	if outcome == Untimed || outcome == Abandoned && took <= l.normal() {
-		return
+	timed := outcome <= Released || outcome == Abandoned && took > l.normal()
+	elapsed := now.Sub(l.counted)
+	if timed {
+		if l.latest = took; l.round.closes > 0 && l.round.busy+elapsed > l.round.closes {
+			l.endRound(now)
+		}
 	}
-	l.latest = took
-	// The responses to a batched statement arrive together and belong in one round, so a round has a minimum duration.
-	if round := l.round(); round.count >= minRound && now.Sub(l.began) >= round.latency()/2 {
-		l.conclude(now, round.rate(), round.latency())
-		l.began, l.sums = now, [Untimed]responses{}
+	l.round.busy, l.counted = l.round.busy+elapsed, now
+	if timed || !c.request {
+		l.round.add(outcome, took, l.previous)
 	}
-	progress := l.ended - c.ended
-	if !c.request { // requests that overtake a slow release are no progress, because each of them causes another release
-		progress = min(progress, c.load)
+}
+
+// endRound draws the conclusion from the current round, and begins the next one.
+func (l *limit) endRound(now time.Time) {
+	rate, slowest := l.round.rate, l.round.slowest()
+	// A store that does not respond has no throughput to measure. The abandoned requests only show an upper bound.
+	stalled := slowest == l.round.sums[Abandoned] && now.Sub(l.heard) > slowest.latency()/2
+	if stalled {
+		rate = min(l.rate, float64(slowest.count)/slowest.latency().Seconds())
 	}
-	sum := &l.sums[outcome]
-	*sum = responses{sum.count + 1, sum.progress + progress, sum.took + took}
+	l.round = round{stalled: stalled}
+	l.conclude(now, rate, slowest.latency())
 }
 
 // conclude adjusts the limit to the throughput and the mean latency of a round.
@@ -194,9 +191,8 @@ func (l *limit) conclude(now time.Time, rate float64, took time.Duration) {
 		return
 	case !backlog && took <= l.target(): // the store had too little work to show what it can do
 		l.rate = max(l.rate, rate)
-	case backlog && took > 2*l.baseline+maxSlack && l.previous > l.normal():
-		// The latency exceeds any target. The throughput of such long rounds varies widely, and must not raise the limit.
-		l.rate, l.aim = min(rate, l.rate), l.target()*7/10
+	case rate < l.rate/1.25 && took <= l.normal(): // this may be noise, or a pause between bursts
+		l.rate /= 1.25
 	case max(rate, l.rate) > 1.25*min(rate, l.rate): // there is no queue, or the limit has fallen too far
 		l.rate, l.aim = rate, 2*took+Slack
 	case took < l.baseline*3/2: // there is no queue, but short deadlines let the throughput grow only slowly
@@ -222,7 +218,7 @@ func (l *limit) measure(now time.Time, took time.Duration, calls int) {
 		l.previous = took
 		return
 	}
-	if took > l.baseline && !wasQueue {
+	if took > l.baseline*5/4 && !wasQueue {
 		if l.previous = max(l.previous, took); now.Sub(l.expires) < 3*took {
 			return
 		}
@@ -233,8 +229,11 @@ func (l *limit) measure(now time.Time, took time.Duration, calls int) {
 	if l.expires = now; took >= l.baseline*2/3 && (took <= l.baseline*5/4 || wasQueue) {
 		l.expires = nextMeasurement(now)
 	}
-	l.baseline, l.rate = min(l.baseline, took), max(cmp.Or(l.rate, slowRate), 1/took.Seconds())
-	l.began, l.sums = now, [Untimed]responses{}
+	if l.rate == 0 || now.Sub(l.congested) > troubleWindow { // a low throughput in the past is no longer evidence
+		l.rate = max(l.rate, slowRate)
+	}
+	l.baseline, l.rate = min(l.baseline, took), max(l.rate, 1/took.Seconds())
+	l.round, l.counted = round{}, now.Add(-took)
 }
 
 // nextMeasurement returns when a baseline that was measured now expires, which is 10 to 30 s later. That time is a

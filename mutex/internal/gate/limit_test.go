@@ -14,20 +14,21 @@ func TestLimitFollowsARound(t *testing.T) {
 		took    time.Duration
 		calls   int
 	}{
-		"a light load lowers nothing":               {false, 100, 10 * ms, 300},
-		"a quick store gets more calls":             {false, 5000, 10 * ms, 1500},
-		"a new delay is taken for the network":      {false, 500, 500 * ms, 550},
-		"so is a delay while the throughput rises":  {true, 2000, 200 * ms, 1000},
-		"a delay at the same throughput is a queue": {true, 1000, 300 * ms, 210},
-		"the same throughput without delay is none": {true, 1100, 12 * ms, 330},
-		"the target latency has a maximum":          {true, 100, time.Minute, 122},
+		"a light load lowers nothing":                {false, 100, 10 * ms, 300},
+		"a quick store gets more calls":              {false, 5000, 10 * ms, 1500},
+		"a new delay is taken for the network":       {false, 500, 500 * ms, 550},
+		"so is a delay while the throughput rises":   {true, 2000, 200 * ms, 1000},
+		"a delay at the same throughput is a queue":  {true, 1000, 300 * ms, 210},
+		"the same throughput without delay is none":  {true, 1100, 12 * ms, 330},
+		"one low round at a normal latency is noise": {true, 100, 50 * ms, 240},
+		"the target latency has a maximum":           {true, 100, time.Minute, 122},
 	} {
 		l := limit{rate: 1000, baseline: 10 * ms, aim: 300 * ms, expires: at(1)}
 		if test.backlog {
 			l.heldBack = at(0)
 		}
 		l.conclude(at(0), test.rate, test.took)
-		require.InDelta(t, test.calls, l.allowed(at(0)), 1, name)
+		require.InDelta(t, test.calls, l.allowed(at(0), time.Hour), 1, name)
 	}
 }
 
@@ -42,6 +43,7 @@ func TestBaselineIsMeasuredAgain(t *testing.T) {
 	}{
 		"the store is as near as before":          {0, 100, 90 * ms, 50, 90 * ms, false},
 		"it is much nearer, and may be more so":   {0, 100, 50 * ms, 50, 50 * ms, true},
+		"it is only a little slower":              {0, 100, 120 * ms, 50, 100 * ms, false},
 		"one slow response proves nothing":        {0, 800, 800 * ms, 1, 100 * ms, true},
 		"three slow round trips do":               {0, 2400, 800 * ms, 1, 790 * ms, false},
 		"many calls may have caused the latency":  {0, 9000, 3000 * ms, 500, plausible, true},
@@ -52,7 +54,7 @@ func TestBaselineIsMeasuredAgain(t *testing.T) {
 		now := at(test.after)
 		l := limit{baseline: 100 * ms, expires: at(0), previous: test.previous}
 		if test.previous > 0 {
-			l.congested, l.heldBack = now, now
+			l.congested, l.starved = now, now
 		}
 		l.measure(now, test.took, test.calls)
 		require.Equal(t, test.baseline, l.baseline, name)
@@ -68,7 +70,9 @@ func TestClientsMeasureAtTheSameMoment(t *testing.T) {
 
 func TestDeadlineInCenturiesFitsLikeNone(t *testing.T) {
 	l := limit{rate: 1000, baseline: ms}
-	require.Greater(t, l.inTime(at(0), at(0).AddDate(1000, 0, 0)), maxCalls)
+	spare := l.spare(at(0), at(0).AddDate(1000, 0, 0))
+	require.Equal(t, l.spare(at(0), time.Time{}), spare)
+	require.Greater(t, l.callsIn(spare), maxCalls)
 }
 
 func TestRefusalsDoNotHideSlowGrants(t *testing.T) {
@@ -78,7 +82,7 @@ func TestRefusalsDoNotHideSlowGrants(t *testing.T) {
 		g.End(at(n+1), g.Send(at(n)), Refused)
 	}
 	g.End(at(600), slow, Granted)
-	require.Equal(t, 600*ms, g.limit.round().latency())
+	require.Equal(t, 600*ms, g.limit.round.slowest().latency())
 }
 
 func TestFastStoreIsNotDrained(t *testing.T) {
@@ -91,8 +95,54 @@ func TestFastStoreIsNotDrained(t *testing.T) {
 		"a fast store that has moved away":  {10_000, 800 * ms, true},
 		"a slow store with the usual queue": {200, 120 * ms, true},
 	} {
-		l := limit{rate: test.rate, baseline: 2 * ms, expires: at(1), heldBack: at(0)}
+		l := limit{rate: test.rate, baseline: 2 * ms, expires: at(1), heldBack: at(0), starved: at(0)}
 		l.conclude(at(0), test.rate, test.took)
 		require.Equal(t, test.drained, l.draining(at(2)), name)
 	}
+}
+
+func TestStoreIsDrainedOnlyIfCallersHaveSuffered(t *testing.T) {
+	for waited, drained := range map[int]bool{50: false, 150: true} {
+		r := full(t)
+		r.wait(0, "job", Need{})
+		r.open(waited, 0)
+		r.limit.expires = at(200)
+		require.Equal(t, drained, r.limit.draining(at(201)), "after a wait of %d ms", waited)
+	}
+}
+
+func TestGuessEndsWithAnySignOfAQueue(t *testing.T) {
+	const now = 60_000
+	for name, test := range map[string]struct {
+		limit   limit
+		silence int // in milliseconds
+		guesses bool
+	}{
+		"a new client":                        {limit{}, 700, true},
+		"a new client that has heard nothing": {limit{}, 900, false},
+		"a distant store":                     {limit{baseline: 600 * ms, latest: 750 * ms}, 0, true},
+		"a normal latency that is too long":   {limit{baseline: 600 * ms, latest: 850 * ms}, 0, false},
+		"a quick response after slow ones":    {limit{baseline: ms, latest: ms, round: round{sums: sums{Granted: {2, time.Second}}}}, 0, false},
+		"a store that was congested":          {limit{baseline: ms, congested: at(now - 9000)}, 0, false},
+		"a store that was congested long ago": {limit{baseline: ms, congested: at(now - 11_000)}, 0, true},
+	} {
+		l := test.limit
+		l.heard = at(now - test.silence)
+		require.Equal(t, test.guesses, l.guess(at(now), l.spare(at(now), at(now+1000))) > 0, name)
+	}
+}
+
+func TestIdleClientStartsLikeANewOne(t *testing.T) {
+	for idle, first := range map[int]bool{29_000: false, 31_000: true} {
+		var g Gate
+		g.End(at(1), g.Send(at(0)), Granted)
+		require.Equal(t, first, g.Send(at(idle)).first, "after %d ms", idle)
+	}
+}
+
+func TestIdleClientDoesNotFloodAStoreThatWasCongested(t *testing.T) {
+	l := limit{baseline: 20 * ms, congested: at(0), counted: at(0)}
+	l.wake(at(60_000))
+	require.Equal(t, 80, l.guess(at(60_050), time.Hour))
+	require.Equal(t, fullCalls, l.guess(at(60_100), time.Hour), "the store may have moved away")
 }

@@ -218,6 +218,25 @@ func TestSlowReleasesHoldRequestsBack(t *testing.T) {
 	require.Less(t, w.slowest, unlockLimit)
 }
 
+// Each grant takes 20 ms, as with a slow trigger, and two statements run at a time. Releases cost nothing, so nearly all
+// calls in flight are requests.
+func TestServerWithSlowGrantsAndQuickReleasesIsKeptBusy(t *testing.T) {
+	for _, how := range []patience{second, {wait: time.Second}} {
+		for idle := range pace.Scale(20, 3) { // the baseline is measured at a different moment of each overload
+			tr := newTraffic(t, how)
+			tr.server.cost, tr.server.roundTrip, tr.server.batches = ms/20, tr.between(ms/2, 3*ms), true
+			tr.acquires.cost = 2 * time.Second / capacity
+			tr.run(time.Duration(idle) * time.Second)
+			tr.offer(capacity/10, 5*time.Second)
+			tr.run(5 * time.Second)
+			tr.offer(8*capacity, 12*time.Second)
+			tr.run(time.Minute)
+			served := tr.ended[idle+6 : idle+17]
+			assert.GreaterOrEqual(t, mean(served), 0.5*capacity, "%+v after %d s: %v", how, idle, served)
+		}
+	}
+}
+
 func TestOverloadStarvesNobody(t *testing.T) {
 	overloaded := func(t *testing.T) *traffic {
 		tr := newTraffic(t, second)

@@ -38,10 +38,10 @@ type call struct {
 func (s *server) stall(d time.Duration) { s.free = max(s.free, s.at) + d }
 
 // statement sends calls as one statement, and calls done after their responses have arrived.
-func (s *server) statement(calls []*call, done func()) {
+func (s *server) statement(calls []*call, extra time.Duration, done func()) {
 	s.calls += len(calls)
 	half := s.roundTrip() / 2
-	s.after(half, func() {
+	s.after(half+extra*time.Duration(len(calls)), func() {
 		s.stall(s.cost * time.Duration(len(calls)))
 		s.after(s.free-s.at, func() {
 			for _, c := range calls {
@@ -57,11 +57,12 @@ func (s *server) statement(calls []*call, done func()) {
 	})
 }
 
-func (s *server) alone(c *call) { s.statement([]*call{c}, func() {}) }
+func (s *server) alone(c *call) { s.statement([]*call{c}, 0, func() {}) }
 
 // A pipe carries one kind of call from one process. If calls are batched, two statements can be in flight, and further
 // calls wait for the next one.
 type pipe struct {
+	cost     time.Duration // the extra time that a batched statement takes for each call; no other statement waits for it
 	waiting  []*call
 	inFlight int
 }
@@ -81,7 +82,7 @@ func (s *server) flush(p *pipe) {
 	for p.inFlight < 2 && len(p.waiting) > 0 {
 		n := min(len(p.waiting), store.MaxBatch)
 		p.inFlight++
-		s.statement(p.waiting[:n], func() {
+		s.statement(p.waiting[:n], p.cost, func() {
 			p.inFlight--
 			s.flush(p)
 		})
