@@ -63,7 +63,7 @@ func TestDoReturnsTheWorksErrorItself(t *testing.T) {
 	})
 	bubble(t, "even if it is one of this package's errors", func(t *testing.T) {
 		c := newRig(t).healthy(three())
-		for _, own := range []error{ErrHeld, ErrUnavailable, ErrLost, ErrClosed, ErrOverloaded} {
+		for _, own := range []error{ErrHeld, ErrUnavailable, ErrLost, ErrClosed, ErrOverloaded, &HeldError{}, fmt.Errorf("busy: %w", ErrHeld)} {
 			fail := func(context.Context, *sql.Tx) error { return own }
 			assert.Same(t, own, c.Do(t.Context(), "job", func(ctx context.Context) error { return fail(ctx, nil) }))
 			assert.Same(t, own, c.DoTx(t.Context(), committingWith(t, nil), "job", fail))

@@ -85,21 +85,14 @@ func WithoutWork(err error) error {
 	return err
 }
 
-// AfterStart returns the error of work that has run, and makes sure that it no longer looks safe to retry.
+// AfterStart records that the work which returned err has run. If err wraps the failure of a nested call, that failure no
+// longer looks safe to retry.
 //
-// Applications compare the errors of their work with == and type assertions, so AfterStart returns err itself whenever it
-// can. If err wraps the failure of a nested Lock, the state of that failure is advanced in place. AfterStart wraps only an
-// error that has no state, but whose class would invite a retry. The bare values ErrHeld and ErrUnavailable are the
-// exception: they must remain equal to themselves, so they still look safe to retry.
+// Applications compare the errors of their work with == and type assertions, so AfterStart advances the state in place and
+// returns err itself. An error without a state, such as one that the application has created, stays without one.
 func AfterStart(err error) error {
-	switch state := Of(err); {
-	case err == store.ErrHeld, err == store.ErrUnavailable: //nolint:errorlint // only the bare values
-	case state == NotStarted:
-		if m, ok := errors.AsType[*marked](err); ok {
-			m.state.CompareAndSwap(int32(NotStarted), int32(Started))
-		}
-	case state == Unstated && SafeToRetry(err):
-		return Mark(err, Started)
+	if m, ok := errors.AsType[*marked](err); ok {
+		m.state.CompareAndSwap(int32(NotStarted), int32(Started))
 	}
 	return err
 }

@@ -184,7 +184,6 @@ func TestRetryAfterIsSetOnlyIfTheWorkHasNotStarted(t *testing.T) {
 			_, err := r.closedClient().History(context.Background(), "other")
 			return err
 		},
-		"from a fake": func(context.Context, *rig) error { return mutex.ErrHeld },
 	} {
 		bubble(t, name+", before the work", func(t *testing.T, r *rig) { assert.Equal(t, "1", retryAfter(fail(t.Context(), r))) })
 		bubble(t, name+", in the work", func(t *testing.T, r *rig) {
@@ -192,6 +191,7 @@ func TestRetryAfterIsSetOnlyIfTheWorkHasNotStarted(t *testing.T) {
 			assert.Empty(t, retryAfter(err))
 		})
 	}
+	t.Run("from a fake", func(t *testing.T) { assert.Equal(t, "1", retryAfter(errors.Join(io.EOF, mutex.ErrHeld))) })
 	bubble(t, "the release of a job fails", func(t *testing.T, r *rig) {
 		g, err := r.Client.Lock(t.Context(), "job", mutex.WithMinHold(time.Hour), mutex.WithHistory(0))
 		require.NoError(t, err)
