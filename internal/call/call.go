@@ -61,8 +61,8 @@ type Receiver[T any] interface {
 	Late(T, error)
 }
 
-// start sends the call, unless too many calls of its kind are hung. It never calls the receiver itself, so its caller
-// may hold a mutex that the receiver needs.
+// start sends the call, unless too many calls of its kind are hung. The receiver of an Acquire never runs on this
+// goroutine, so the caller may hold a mutex that the receiver needs.
 func (c *Call[T]) start() {
 	c.mu.Lock()
 	c.timer = time.AfterFunc(time.Until(c.deadline), c.expire)
@@ -195,8 +195,9 @@ func (c *Call[T]) whyCanceled() error {
 	return nil
 }
 
-// Succeed ends the call with a result of the store. It does not block. It calls the receiver, so a [Starter] must call it
-// from another goroutine than the one that started the call.
+// Succeed ends the call with a result of the store. It does not block. It calls the receiver, so a [Starter] must complete
+// an Acquire on another goroutine than the one that started it. A release may complete on that goroutine, because its
+// receiver only wakes the caller.
 func (c *Call[T]) Succeed(value T) { c.deliver(c.examine(value, nil)) }
 
 // Go ends the call with the result of f, which runs on a new goroutine and may block or panic.

@@ -1,8 +1,8 @@
 // Package call puts a timeout around every call to a store, even if the store ignores its context.
 //
 // A database driver can block for minutes on a dead connection, and a third-party store can hang or panic. The lock
-// must still be responsive. So no store method runs on the goroutine that waits for it, and every call returns
-// in time: at its timeout, or shortly after the caller's context is canceled.
+// must still be responsive. So a store method that can block never runs on the goroutine that waits for it, and every
+// call returns in time: at its timeout, or shortly after the caller's context is canceled.
 //
 // # Hung calls
 //

@@ -34,7 +34,7 @@ func Error(w http.ResponseWriter, r *http.Request, err error) {
 // A 409 or 503 gets a Retry-After header only if the work has not started. So there is none if the function of a Do or
 // DoTx was called, or if Status is called from a handler behind [Middleware]. There is also none if the request's
 // context was canceled. Status cannot tell that the work has started if the function has returned an ErrHeld or
-// ErrUnavailable that does not come from a [mutex.Client], because Do passes it on unchanged.
+// ErrUnavailable that it has built itself, or has extracted from another error, because Do passes it on unchanged.
 //
 // Status logs to [slog.Default]. A 500 and a commit with an unknown outcome are logged as errors, and an outage or a
 // lost lock as a warning.

@@ -119,7 +119,7 @@ func (l *limit) guess(now time.Time, spare time.Duration) int {
 		return min(int(guessedRate*l.former.Seconds()), fullCalls)
 	case l.baseline == 0 && silence <= 2*plausible: // a new client knows nothing, and assumes a distant store
 		return fullCalls
-	case max(l.latest, silence, l.round.slowest().latency()) > l.normal(), l.latest > max(spare, l.baseline+Slack):
+	case max(l.latest, silence, l.round.sums[Granted].latency()) > l.normal(), l.latest > max(spare, l.baseline+Slack):
 		return 0
 	}
 	return min(int(guessedRate*l.baseline.Seconds()), fullCalls)
@@ -140,7 +140,7 @@ func (l *limit) observe(now time.Time, c Call, outcome Outcome, others int) {
 	took := max(now.Sub(c.sent), time.Microsecond)
 	if outcome <= Released {
 		if l.round.stalled {
-			l.round, l.counted = round{}, now
+			l.round, l.counted, l.previous = round{}, now, 0
 		}
 		if l.heard = now; c.request && !c.sent.Before(l.expires) {
 			l.measure(now, took, max(c.load, others))
@@ -168,12 +168,12 @@ func (l *limit) observe(now time.Time, c Call, outcome Outcome, others int) {
 // endRound draws the conclusion from the current round, and begins the next one.
 func (l *limit) endRound(now time.Time) {
 	rate, slowest := l.round.rate, l.round.slowest()
-	// A store that does not respond has no throughput to measure. The abandoned requests only show an upper bound.
-	stalled := slowest == l.round.sums[Abandoned] && now.Sub(l.heard) > slowest.latency()/2
-	if stalled {
-		rate = min(l.rate, float64(slowest.count)/slowest.latency().Seconds())
+	// A store that does not respond has no throughput to measure. The next round begins with its first response.
+	if slowest == l.round.sums[Abandoned] && now.Sub(l.heard) > slowest.latency()/2 {
+		l.round, l.congested, l.previous = round{stalled: true}, now, slowest.latency()
+		return
 	}
-	l.round = round{stalled: stalled}
+	l.round = round{}
 	l.conclude(now, rate, slowest.latency())
 }
 
@@ -213,7 +213,7 @@ func (l *limit) conclude(now time.Time, rate float64, took time.Duration) {
 // the queue grow, the next measurement includes that queue, and in the end every response is too late. So the baseline
 // rises only if the latency stays high for three round trips, and only if draining the queue has not lowered it.
 func (l *limit) measure(now time.Time, took time.Duration, calls int) {
-	wasQueue := l.draining(now) && took < l.previous*2/3
+	wasQueue := l.baseline > 0 && l.draining(now) && took < l.previous*2/3
 	if wasQueue && took > l.normal() { // the rest may be a queue too, or a slower network, so the drain continues
 		l.previous = took
 		return

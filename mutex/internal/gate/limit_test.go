@@ -118,13 +118,14 @@ func TestGuessEndsWithAnySignOfAQueue(t *testing.T) {
 		silence int // in milliseconds
 		guesses bool
 	}{
-		"a new client":                        {limit{}, 700, true},
-		"a new client that has heard nothing": {limit{}, 900, false},
-		"a distant store":                     {limit{baseline: 600 * ms, latest: 750 * ms}, 0, true},
-		"a normal latency that is too long":   {limit{baseline: 600 * ms, latest: 850 * ms}, 0, false},
-		"a quick response after slow ones":    {limit{baseline: ms, latest: ms, round: round{sums: sums{Granted: {2, time.Second}}}}, 0, false},
-		"a store that was congested":          {limit{baseline: ms, congested: at(now - 9000)}, 0, false},
-		"a store that was congested long ago": {limit{baseline: ms, congested: at(now - 11_000)}, 0, true},
+		"a new client":                         {limit{}, 700, true},
+		"a new client that has heard nothing":  {limit{}, 900, false},
+		"a distant store":                      {limit{baseline: 600 * ms, latest: 750 * ms}, 0, true},
+		"a normal latency that is too long":    {limit{baseline: 600 * ms, latest: 850 * ms}, 0, false},
+		"a quick response after slow ones":     {limit{baseline: ms, latest: ms, round: round{sums: sums{Granted: {2, time.Second}}}}, 0, false},
+		"a quick response after one hung call": {limit{baseline: ms, latest: ms, round: round{sums: sums{Abandoned: {1, time.Second}}}}, 0, true},
+		"a store that was congested":           {limit{baseline: ms, congested: at(now - 9000)}, 0, false},
+		"a store that was congested long ago":  {limit{baseline: ms, congested: at(now - 11_000)}, 0, true},
 	} {
 		l := test.limit
 		l.heard = at(now - test.silence)
@@ -145,4 +146,19 @@ func TestIdleClientDoesNotFloodAStoreThatWasCongested(t *testing.T) {
 	l.wake(at(60_000))
 	require.Equal(t, 80, l.guess(at(60_050), time.Hour))
 	require.Equal(t, fullCalls, l.guess(at(60_100), time.Hour), "the store may have moved away")
+}
+
+func TestOutageDoesNotLowerTheThroughput(t *testing.T) {
+	g := Gate{limit: limit{rate: 1000, baseline: ms, expires: at(60_000), counted: at(0)}}
+	for n := range 30 {
+		g.End(at(n*1000+1000), g.Send(at(n*1000)), Abandoned)
+	}
+	require.True(t, g.limit.round.stalled)
+	require.InDelta(t, 1000, g.limit.rate, 0)
+}
+
+func TestFirstResponseAfterAnOutageSetsTheBaseline(t *testing.T) {
+	l := limit{previous: time.Second, congested: at(0), starved: at(0)}
+	l.measure(at(0), 20*ms, 1)
+	require.Equal(t, 20*ms, l.baseline)
 }
