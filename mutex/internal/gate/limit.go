@@ -232,7 +232,7 @@ func (l *limit) measure(now time.Time, took time.Duration, calls int) {
 	if l.rate == 0 || now.Sub(l.congested) > troubleWindow { // a low throughput in the past is no longer evidence
 		l.rate = max(l.rate, slowRate)
 	}
-	l.baseline, l.rate = min(l.baseline, took), max(l.rate, 1/took.Seconds())
+	l.baseline, l.rate = min(l.baseline, took), max(l.rate, l.round.rate, 1/took.Seconds())
 	l.round, l.counted = round{}, now.Add(-took)
 }
 

@@ -162,3 +162,9 @@ func TestFirstResponseAfterAnOutageSetsTheBaseline(t *testing.T) {
 	l.measure(at(0), 20*ms, 1)
 	require.Equal(t, 20*ms, l.baseline)
 }
+
+func TestMeasuringTheBaselineKeepsTheThroughputOfTheRound(t *testing.T) {
+	l := limit{rate: 100, baseline: plausible, round: round{rate: 2000}}
+	l.measure(at(0), 250*ms, 1)
+	require.Equal(t, 2000, l.callsIn(time.Second))
+}
