@@ -103,7 +103,7 @@ func (l *limit) allowed(now time.Time, spare time.Duration) int {
 }
 
 // draining reports whether the queue inside the store must run empty, so that the baseline can be measured. A drain costs
-// throughput, so it happens only if the store was recently congested and callers have suffered from the limit.
+// throughput, so it happens only if the store was recently congested and the limit has delayed or rejected callers.
 func (l *limit) draining(now time.Time) bool {
 	return now.After(l.expires) && max(now.Sub(l.congested), now.Sub(l.starved)) <= troubleWindow
 }
@@ -115,7 +115,8 @@ func (l *limit) guess(now time.Time, spare time.Duration) int {
 	case now.Sub(l.congested) <= troubleWindow:
 		return 0
 	case l.baseline == 0 && !l.congested.IsZero() && silence < 2*l.former+Slack/2:
-		// The store was congested before the client was idle. It gets no flood unless its first response is overdue.
+		// The store was congested before the client went idle, so the former baseline limits the guess. That ends when the
+		// first response is overdue, because the store may have moved further away.
 		return min(int(guessedRate*l.former.Seconds()), fullCalls)
 	case l.baseline == 0 && silence <= 2*plausible: // a new client knows nothing, and assumes a distant store
 		return fullCalls
