@@ -65,8 +65,9 @@ type home struct {
 	cfg postgres.Config
 }
 
-// conforms checks the rules of package store. at returns the home for a case.
-func conforms(t *testing.T, h storetest.Harness, at func(*testing.T) home) {
+// conforms checks the rules of package store. server is the connection string of the server itself, without a pooler,
+// and at returns the home for a case.
+func conforms(t *testing.T, h storetest.Harness, server string, at func(*testing.T) home) {
 	t.Helper()
 	var homes sync.Map
 	h.Open = func(t *testing.T) store.Store {
@@ -90,16 +91,13 @@ func conforms(t *testing.T, h storetest.Harness, at func(*testing.T) home) {
 	}
 	h.Begin = func(t *testing.T, st store.Store) *sql.Tx {
 		found, _ := homes.Load(st)
-		db, err := sql.Open("pgx", with(found.(home).dsn, "default_query_exec_mode", "exec"))
-		require.NoError(t, err)
-		t.Cleanup(func() { require.NoError(t, db.Close()) })
-		tx, err := db.BeginTx(t.Context(), nil)
-		require.NoError(t, err)
-		return tx
+		return beginSQL(t, found.(home).dsn)
 	}
 	h.LockRow = func(t *testing.T, st store.Store, name string) func() {
 		found, _ := homes.Load(st)
-		cfg, tx := found.(home).cfg, h.Begin(t, st)
+		// The transaction bypasses the pooler. Otherwise the cases that run at once could occupy all of the pooler's
+		// sessions, and each would wait for one to call its store.
+		cfg, tx := found.(home).cfg, beginSQL(t, server)
 		_, err := tx.ExecContext(t.Context(), "UPDATE "+quote(cfg.Schema, cfg.Table)+" SET owner = owner WHERE name = $1", name)
 		require.NoError(t, err)
 		return func() { require.NoError(t, tx.Rollback()) }
@@ -112,6 +110,17 @@ func conforms(t *testing.T, h storetest.Harness, at func(*testing.T) home) {
 	storetest.Run(t, h)
 }
 
+// beginSQL begins a transaction of package sql on a separate connection.
+func beginSQL(t *testing.T, dsn string) *sql.Tx {
+	t.Helper()
+	db, err := sql.Open("pgx", with(dsn, "default_query_exec_mode", "exec"))
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
+	tx, err := db.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	return tx
+}
+
 // TestConformance checks the rules twice: with a clock that can be set, and through a pooler that gives each
 // transaction another session.
 func TestConformance(t *testing.T) {
@@ -119,7 +128,7 @@ func TestConformance(t *testing.T) {
 	t.Run("stopped clock", func(t *testing.T) {
 		t.Parallel()
 		dsn := pgtest.Shared(t)
-		conforms(t, storetest.Harness{Surveys: true, Rounds: pace.Scale(5, 2), Exact: true, OpenReplicated: replicated}, func(t *testing.T) home { return stopped(t, dsn) })
+		conforms(t, storetest.Harness{Surveys: true, Rounds: pace.Scale(5, 2), Exact: true, OpenReplicated: replicated}, dsn, func(t *testing.T) home { return stopped(t, dsn) })
 
 		h := stopped(t, dsn)
 		h.cfg.Replicas = []string{dsn}
@@ -134,7 +143,7 @@ func TestConformance(t *testing.T) {
 		}
 		server := pgtest.Start(t)
 		dsn := server.Bouncer(t)
-		conforms(t, storetest.Harness{Surveys: true, Rounds: 2, Deaf: true}, func(t *testing.T) home { return home{dsn, newTable(t, server.DSN())} })
+		conforms(t, storetest.Harness{Surveys: true, Rounds: 2, Deaf: true}, server.DSN(), func(t *testing.T) home { return home{dsn, newTable(t, server.DSN())} })
 
 		_, err := open(t, with(dsn, "statement_timeout", "5s"), postgres.Config{}).Acquire(t.Context(), claim("job", time.Minute))
 		require.ErrorIs(t, err, store.ErrMisconfigured)

@@ -86,7 +86,7 @@ func TestCluster(t *testing.T) {
 	a := pgtest.Start(t, "synchronous_standby_names = 'ANY 1 (b, c)'")
 	dsn := withHosts(a.Standby(t, "b", "").Address(), a.Standby(t, "c", "").Address(), a.Address())
 	t.Run("conformance", func(t *testing.T) {
-		conforms(t, storetest.Harness{Rounds: 5, Exact: true}, func(t *testing.T) home { return stopped(t, dsn) })
+		conforms(t, storetest.Harness{Rounds: 5, Exact: true}, dsn, func(t *testing.T) home { return stopped(t, dsn) })
 	})
 	t.Run("a transaction that was overtaken fails its fence", func(t *testing.T) {
 		h := stopped(t, dsn)
