@@ -197,12 +197,15 @@ func (s *situation) independent(hosts []int) bool {
 }
 
 // needingProof returns the candidates to ask for a test commit. A healthy cluster needs none.
+//
+// A rival that needs no quorum is never asked. Its test could fail for a passing reason, such as a locked table, and the
+// scan would then overlook a primary on which locks are held.
 func (s *situation) needingProof(candidates []int) []int {
 	rivalry := s.independent(candidates)
 	mayMove := s.overdue && !slices.Equal(candidates, []int{s.current})
 	return s.where(func(h int, r report) bool {
-		return slices.Contains(candidates, h) && r.stage == described && r.node.Quorum != LacksQuorum &&
-			(mayMove || rivalry && r.node.Quorum == NeedsQuorum)
+		needed := r.node.Quorum == NeedsQuorum && (mayMove || rivalry) || r.node.Quorum == NoQuorum && mayMove && !rivalry
+		return needed && r.stage == described && slices.Contains(candidates, h)
 	})
 }
 

@@ -24,6 +24,7 @@ type behavior struct {
 	err       error         // of each connection
 	frozen    bool          // it accepts connections, and sends nothing
 	stuck     bool          // its commits hang
+	locked    bool          // its commits fail after a second, because another session has locked the table
 	killed    int           // the number of its next steps that fail because the session is terminated
 	delay     time.Duration // before its first byte
 	roundTrip time.Duration // a connection needs ten
@@ -124,6 +125,10 @@ func (c *cluster) connect(ctx context.Context, host int, dial Dial) (Session, er
 	return Session{Node: b.node, Close: func() { c.count(&c.open, -1) }, Commit: func(ctx context.Context) error {
 		c.count(&c.commits[host], 1)
 		time.Sleep(b.roundTrip)
+		if b.locked {
+			time.Sleep(time.Second)
+			return errors.New("lock wait timeout")
+		}
 		_, err := c.await(ctx, host, func(b behavior) bool { return !b.frozen && !b.stuck })
 		return err
 	}}, nil
@@ -284,6 +289,22 @@ func TestTerminatedSessionDoesNotHideAPrimary(t *testing.T) {
 		time.AfterFunc(tick, func() { c.set(1, behavior{node: primary.node, killed: 1}) })
 		_, err := c.Choose(t.Context())
 		require.ErrorContains(t, err, "split brain", "the session is terminated during its test commit")
+	})
+}
+
+func TestLockedTableDoesNotHideAPrimary(t *testing.T) {
+	first := behavior{node: primary(1, NoQuorum, 0), locked: true}
+	simulate(t, []behavior{first, {node: standby}}, func(t *testing.T, c *cluster) {
+		route := c.chooses(0)
+		c.set(1, behavior{node: primary(2, NoQuorum, 0)})
+		defer route.Watch()() // a call waits for the table
+		for range 20 {
+			time.Sleep(overdueAfter)
+			route, err := c.Choose(t.Context())
+			require.False(t, err == nil && route.Host == 1, "the locks on the first host are still held")
+		}
+		_, err := c.Choose(t.Context())
+		require.ErrorContains(t, err, "split brain")
 	})
 }
 
