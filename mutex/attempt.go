@@ -74,7 +74,7 @@ func (at *attempt) followUp(ctx context.Context, res tenure.Result, unconfirmed 
 	c.mu.Unlock()
 
 	// If a replica lacked the row, another client could get the lock after a failover to that replica.
-	claim := at.tenure.Claim()
+	claim, granted := at.tenure.Claim(), time.Now()
 	res.Err = c.replicas.Await(ctx, replicas.Grant{
 		Lease: store.Lease{Name: claim.Name, Owner: claim.Owner, Expires: res.Lease.Expires},
 		Sent:  res.Sent, Limit: at.timing.confirm, Check: at.timing.attempt(),
@@ -85,7 +85,11 @@ func (at *attempt) followUp(ctx context.Context, res tenure.Result, unconfirmed 
 	})
 	if res.Err != nil {
 		res.Kind = tenure.Unusable
+		return res
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.gate.Lag = time.Since(granted)
 	return res
 }
 
@@ -132,6 +136,16 @@ func (c *Client) newTenure(name, line string, what queue.Claim, timing timing) *
 	t := tenure.New(c.calls, c.clk, claim, timing.attempt())
 	t.UsefulFor = timing.trust() - timing.renew
 	within := timing.attempt()
-	t.Late = func() { c.tasks.start(func() { c.cleaner.GiveUp(t, within) }) }
+	t.Late = func() { c.tasks.start(func() { c.releaseLateGrant(t, within) }) }
 	return t
+}
+
+// releaseLateGrant deletes a row that was granted after its owner ID had been given up. The release counts against the
+// concurrency limit, because after a flood such releases keep the store busy for seconds.
+func (c *Client) releaseLateGrant(t *tenure.Tenure, within time.Duration) {
+	call := c.beginRelease()
+	c.cleaner.GiveUp(t, within)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.endCall(call, gate.Untimed)
 }

@@ -169,6 +169,48 @@ func TestLastingOverload(t *testing.T) {
 	}
 }
 
+func TestLimiterLearnsTheLagOfTheReplicas(t *testing.T) {
+	const lag = 300 * time.Millisecond
+	bubble(t, "from each grant", func(t *testing.T) {
+		tr := newTraffic(t, lag, Config{}, nil)
+		tr.end()
+		require.InEpsilon(t, lag, tr.client.gate.Lag, 0.5)
+	})
+}
+
+func TestReleasesOfLateGrantsCountAgainstTheLimit(t *testing.T) {
+	bubble(t, "at most a probe is sent behind them", func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(Config{NoBreaker: true})
+		var callers sync.WaitGroup
+		burst := func(first int) {
+			for n := range 100 {
+				callers.Go(func() {
+					_, cancel, err := within(time.Second, ownName)(c, first+n)
+					cancel()
+					assert.Error(t, err)
+				})
+			}
+		}
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, HangBefore: true})
+		burst(0)
+		time.Sleep(2 * time.Second) // the requests are abandoned, and their cleanups find no rows
+
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Release, Delay: 2 * time.Second})
+		r.faults.Free()
+		synctest.Wait()
+		before := r.faults.Calls(faultstore.Acquire)
+		burst(100)
+		synctest.Wait()
+		require.LessOrEqual(t, r.faults.Calls(faultstore.Acquire)-before, 1)
+
+		callers.Wait()
+		r.faults.Clear()
+		r.faults.Free()
+		time.Sleep(time.Minute)
+	})
+}
+
 func TestCallerWhoIsRejected(t *testing.T) {
 	bubble(t, "cannot try again at once; hooks hear of each one, and the log once", func(t *testing.T) {
 		var refused atomic.Int64

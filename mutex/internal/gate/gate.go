@@ -29,6 +29,9 @@ import "time"
 
 // Gate is the concurrency limiter of one client. The zero value is ready to use. It is not safe for concurrent use.
 type Gate struct {
+	// Lag is how long the latest grant took to reach the replicas. Callers need that time after the store has responded.
+	Lag time.Duration
+
 	limit    limit
 	calls    int       // requests and releases in flight
 	requests int       // requests in flight
@@ -167,13 +170,20 @@ func (g *Gate) fits(now time.Time, e *entry) bool {
 	// if nothing moves, one more request is sent from time to time as a probe. A drain needs probes for the same
 	// reason.
 	probeDue := now.Sub(g.sent) > max(g.limit.target(), g.limit.previous/2)
-	spare := g.limit.spare(now, e.deadline)
+	spare := g.limit.spare(now.Add(g.Lag), e.deadline)
 	if g.requests < g.limit.guess(now, spare) || probeDue && (g.Stalls(now) || g.limit.draining(now)) {
 		return true
 	}
+	// If requests could take all the room, they would travel in one batched statement and their releases in the next, and
+	// the store would be idle while each is on the network. So requests get less than the limit, and all calls together
+	// get more. Requests and releases then overlap.
+	allowed := g.limit.allowed(now, spare)
+	if g.requests >= max(allowed*3/4, minCalls) || g.calls >= max(allowed*5/4, minCalls) {
+		return false
+	}
 	// Once its batched statements are full, a SQL store queues requests separately from releases, so requests get only
 	// half of the throughput.
-	return g.calls < max(g.limit.allowed(now, spare), minCalls) && g.requests < max(g.limit.callsIn(spare/2), fullCalls)
+	return g.requests < max(g.limit.callsIn(spare/2), fullCalls)
 }
 
 // Waiting returns the number of entries in all lanes.

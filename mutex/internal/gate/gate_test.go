@@ -136,11 +136,11 @@ func TestOverloadedLaneAcceptsABurstThatFindsItEmpty(t *testing.T) {
 func TestEntryLeavesALaneThatItWouldBlock(t *testing.T) {
 	for name, need := range map[string]Need{"urgent": {Urgent: true}, "unlimited": {}, "limited": limited(0)} {
 		r := full(t)
-		r.limit.rate, r.calls = 100, 10
+		r.limit.rate, r.calls = 100, 12
 		r.wait(0, "first", need)
 		r.wait(0, "second", need)
 		r.wait(1, "first", Need{Since: at(1), Deadline: at(50)}) // fits only a nearly idle store
-		require.Equal(t, []string{"second"}, r.open(2, 9), name)
+		require.Equal(t, []string{"second"}, r.open(2, 11), name)
 	}
 }
 

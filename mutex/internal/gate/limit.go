@@ -122,6 +122,9 @@ func (l *limit) guess(now time.Time, spare time.Duration) int {
 		return fullCalls
 	case max(l.latest, silence, l.round.sums[Granted].latency()) > l.normal(), l.latest > max(spare, l.baseline+Slack):
 		return 0
+	case !l.congested.IsZero() && now.Sub(l.starved) <= troubleWindow:
+		// The overload lasts, and only the limit has kept the queue short. The full guess would flood the store.
+		return min(int(guessedRate*l.baseline.Seconds()), fullCalls, l.callsIn(l.target()))
 	}
 	return min(int(guessedRate*l.baseline.Seconds()), fullCalls)
 }
@@ -161,7 +164,8 @@ func (l *limit) observe(now time.Time, c Call, outcome Outcome, others int) {
 		}
 	}
 	l.round.busy, l.counted = l.round.busy+elapsed, now
-	if timed || !c.request {
+	// Cleanups that have waited through a stall arrive all at once. They would suggest a throughput that the store lacks.
+	if timed || !c.request && took < 2*l.target() {
 		l.round.add(outcome, took, l.previous)
 	}
 }
@@ -170,7 +174,11 @@ func (l *limit) observe(now time.Time, c Call, outcome Outcome, others int) {
 func (l *limit) endRound(now time.Time) {
 	rate, slowest := l.round.rate, l.round.slowest()
 	// A store that does not respond has no throughput to measure. The next round begins with its first response.
-	if slowest == l.round.sums[Abandoned] && now.Sub(l.heard) > slowest.latency()/2 {
+	if l.round.sums[Abandoned].took > slowest.took/2 && now.Sub(l.heard) > slowest.latency()/2 {
+		// A flood looks just like an outage, and the old limit would repeat it as soon as the store has recovered.
+		if !l.round.stalled && slowest.count > l.callsIn(Slack) {
+			l.rate /= 2
+		}
 		l.round, l.congested, l.previous = round{stalled: true}, now, slowest.latency()
 		return
 	}

@@ -133,6 +133,14 @@ func TestGuessEndsWithAnySignOfAQueue(t *testing.T) {
 	}
 }
 
+func TestGuessDoesNotFloodAStoreThatIsStillOverloaded(t *testing.T) {
+	l := limit{rate: 100, baseline: 200 * ms, congested: at(0), starved: at(20_000)}
+	for now, guess := range map[int]int{21_000: 50, 31_000: 800} {
+		l.heard = at(now)
+		require.Equal(t, guess, l.guess(at(now), time.Hour), "at %d ms", now)
+	}
+}
+
 func TestIdleClientStartsLikeANewOne(t *testing.T) {
 	for idle, first := range map[int]bool{29_000: false, 31_000: true} {
 		var g Gate
@@ -155,6 +163,20 @@ func TestOutageDoesNotLowerTheThroughput(t *testing.T) {
 	}
 	require.True(t, g.limit.round.stalled)
 	require.InDelta(t, 1000, g.limit.rate, 0)
+}
+
+func TestFloodHalvesTheThroughputOnce(t *testing.T) {
+	g := Gate{limit: limit{rate: 1000, baseline: ms, expires: at(60_000), counted: at(0)}}
+	for n := range 10 {
+		sent := make([]Call, 200)
+		for i := range sent {
+			sent[i] = g.Send(at(n * 1000))
+		}
+		for _, c := range sent {
+			g.End(at(n*1000+1000), c, Abandoned)
+		}
+	}
+	require.InDelta(t, 500, g.limit.rate, 0)
 }
 
 func TestFirstResponseAfterAnOutageSetsTheBaseline(t *testing.T) {

@@ -30,28 +30,33 @@ type responses struct {
 
 func (r responses) latency() time.Duration { return r.took / time.Duration(max(r.count, 1)) }
 
-// slowest returns the responses of the outcome that took the most time in total. They determine the latency of the round.
-// Only a grant waits for the disk, and quick refusals must not hide that. Nor must quick grants hide releases that pile up.
+func (r responses) plus(s responses) responses { return responses{r.count + s.count, r.took + s.took} }
+
+// slowest returns the kind of calls that took the most time in total. They determine the latency of the round. Only a
+// grant waits for the disk, and quick refusals must not hide that. Nor must quick grants hide releases that pile up.
+//
+// Requests that wait for locked rows until they are abandoned must not make the whole store look slow. A single one is too
+// few for a conclusion. Once there are enough, they are averaged with the grants.
 func (r *round) slowest() responses {
-	return slices.MaxFunc(r.sums[:Untimed], func(a, b responses) int { return cmp.Compare(a.took, b.took) })
+	kinds := r.sums
+	if kinds[Abandoned].count >= minRound {
+		kinds[Granted] = kinds[Granted].plus(kinds[Abandoned])
+	}
+	return slices.MaxFunc(kinds[:Untimed], func(a, b responses) int { return cmp.Compare(a.took, b.took) })
 }
 
 // add counts a call that has ended. previous is the latency of the round before. It sets a minimum for the length of this
 // round, whose first responses may all be quick releases.
 func (r *round) add(outcome Outcome, took, previous time.Duration) {
-	r.sums[outcome].count++
-	r.sums[outcome].took += took
+	r.sums[outcome] = r.sums[outcome].plus(responses{1, took})
 	slowest := r.slowest()
 	if slowest.count < minRound {
 		return
 	}
 	// A call that is quicker than the slowest kind counts only in proportion to its latency. If grants take a second and
 	// releases no time, then 100 locks per second need 100 calls in flight, and 200 would wait twice as long.
-	latency, count, sum := slowest.latency(), 0, time.Duration(0)
-	for _, s := range [...]Outcome{Granted, Refused, Released, Untimed} {
-		count, sum = count+r.sums[s].count, sum+r.sums[s].took
-	}
-	calls := min(float64(count), float64(sum)/float64(latency))
+	latency, done := slowest.latency(), r.sums[Granted].plus(r.sums[Refused]).plus(r.sums[Released]).plus(r.sums[Untimed])
+	calls := min(float64(done.count), float64(done.took+r.sums[Abandoned].took)/float64(latency))
 	r.rate = max(calls, 1) / max(r.busy, latency, previous/2).Seconds()
 
 	// A round lasts for two latencies, because a shorter one would see only one or two batched statements. The responses to

@@ -28,6 +28,20 @@ func TestRoundCountsCallsInProportionToTheirLatency(t *testing.T) {
 	}
 }
 
+func TestRequestsForLockedRowsDoNotMakeTheStoreLookSlow(t *testing.T) {
+	r := round{busy: time.Second}
+	for range 90 {
+		r.add(Granted, 10*ms, 0)
+	}
+	r.add(Abandoned, time.Second, 0)
+	require.Less(t, r.slowest().count, minRound, "one request is too few for a conclusion")
+	for range 9 {
+		r.add(Abandoned, time.Second, 0)
+	}
+	require.Equal(t, 109*ms, r.slowest().latency())
+	require.InDelta(t, 90, r.rate, 1)
+}
+
 func TestRoundThatBeginsWithQuickReleasesProvesNoHighThroughput(t *testing.T) {
 	r := round{busy: ms}
 	for range 50 {

@@ -44,6 +44,16 @@ func TestGridCellsThatOnceFailed(t *testing.T) {
 	for _, seed := range []uint64{100726, 100901, 70039, 70092, 70115, 70280, 200594, 300649, 400266} {
 		assert.Empty(t, draw(seed).judge(map[string]int{}), "seed %d", seed)
 	}
+	for seed, cause := range map[uint64]string{
+		2001317: "a few requests that waited for locked rows made the store look slow",
+		3006340: "the releases of late grants were not counted",
+		3007450: "the limit stayed too high after a flood",
+		3024868: "the cleanups after a flood suggested a high throughput",
+		900487:  "requests and releases took turns, and the server was idle in between",
+		3021798: "grants reached the replicas after their callers had left",
+	} {
+		assert.Empty(t, draw(seed).judge(map[string]int{}), "seed %d: %s", seed, cause)
+	}
 	// In the first two of these changes, the limiter kept flooding a slow server. In the third, the baseline never rose.
 	for _, seed := range []uint64{200380, 301169, 400764} {
 		assert.Empty(t, drawChange(seed).judge(map[string]int{}), "seed %d", seed)

@@ -148,12 +148,12 @@ func (p *process) acquire(claim store.Claim, responded func(why *store.HeldError
 	c.responded = func() {
 		switch {
 		case c.dropped && why == nil:
-			p.release(claim, func() {})
+			p.release(claim, p.releasing(gate.Untimed))
 		case c.dropped, p.crashed:
 		case why == nil:
 			c.dropped = true
 			end(gate.Granted)
-			p.after(s.lag, func() { responded(nil) })
+			p.confirm(func() { responded(nil) })
 		default:
 			c.dropped = true
 			p.mayHaveRow[claim.Owner] = before || why.Next
@@ -181,6 +181,17 @@ func (p *process) acquire(claim store.Claim, responded func(why *store.HeldError
 			}
 		})
 	}
+}
+
+// confirm calls done when a grant has reached the replicas.
+func (p *process) confirm(done func()) {
+	lag := p.server.lag
+	p.after(lag, func() {
+		if p.gate != nil {
+			p.gate.Lag = lag
+		}
+		done()
+	})
 }
 
 func (p *process) release(claim store.Claim, done func()) {
