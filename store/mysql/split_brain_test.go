@@ -62,3 +62,25 @@ func TestOldPrimaryRestartsWritable(t *testing.T) {
 	_, err = fresh.Acquire(t.Context(), claim("job"))
 	require.ErrorIs(t, err, store.ErrHeld, "the store has recovered by itself")
 }
+
+func TestSemisynchronousPrimaryWithALockedTableIsStillOneSideOfASplitBrain(t *testing.T) {
+	pace.Long(t)
+	t.Parallel()
+	h := homeOn(t, mysqltest.Start(t))
+	old, promoted := h.server, h.server.Replica(t, "")
+	require.NoError(t, promoted.CatchUp(t.Context(), old))
+	require.NoError(t, promoted.Promote(t.Context()))
+	h.grant(h.openAt(h.url(), mysql.Config{}), "job")
+	if mysqltest.MariaDB() {
+		h.ask("SET GLOBAL rpl_semi_sync_master_timeout = 1, GLOBAL rpl_semi_sync_master_enabled = ON")
+	} else {
+		h.ask("INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'; " +
+			"SET GLOBAL rpl_semi_sync_source_timeout = 1, GLOBAL rpl_semi_sync_source_enabled = ON")
+	}
+	h.hold("LOCK TABLES leasehold_leases_tokens READ")
+
+	fresh := h.openAt(mysqltest.URL(old.Address()+","+promoted.Address(), h.database), mysql.Config{})
+	_, err := fresh.Acquire(t.Context(), claim("job"))
+	require.ErrorIs(t, err, store.ErrUnavailable)
+	require.ErrorContains(t, err, "split brain")
+}

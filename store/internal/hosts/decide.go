@@ -198,8 +198,8 @@ func (s *situation) independent(hosts []int) bool {
 
 // needingProof returns the candidates to ask for a test commit. A healthy cluster needs none.
 //
-// A rival that needs no quorum is never asked. Its test could fail for a passing reason, such as a locked table, and the
-// scan would then overlook a primary on which locks are held.
+// If the candidates are independent, those that need no quorum are not asked. A failed test would only make the scan
+// overlook a primary on which locks are held.
 func (s *situation) needingProof(candidates []int) []int {
 	rivalry := s.independent(candidates)
 	mayMove := s.overdue && !slices.Equal(candidates, []int{s.current})
