@@ -169,6 +169,44 @@ func TestLastingOverload(t *testing.T) {
 	}
 }
 
+func TestRequestsForLockedRowsLeaveRoomForOthers(t *testing.T) {
+	for _, latency := range []time.Duration{5 * time.Millisecond, 50 * time.Millisecond} {
+		bubble(t, fmt.Sprint("one in five waits until its deadline, and the others take ", latency), func(t *testing.T) {
+			r := newRig(t)
+			r.faults.Add(faultstore.Fault{Ops: faultstore.All, Delay: latency})
+			c := r.on(lockedRows{r.faults}, Config{})
+			var callers sync.WaitGroup
+			for n := range 2000 {
+				name, limit := fmt.Sprint("order/", n), time.Second
+				if n > 500 && n%5 == 0 {
+					name, limit = "locked/"+name, 2*time.Second
+				}
+				callers.Go(func() {
+					ctx, cancel := context.WithTimeout(context.Background(), limit)
+					defer cancel()
+					if g, err := c.Lock(ctx, name); limit == time.Second && assert.NoError(t, err) {
+						assert.NoError(t, g.Unlock())
+					}
+				})
+				time.Sleep(5 * time.Millisecond)
+			}
+			callers.Wait()
+			time.Sleep(time.Minute)
+		})
+	}
+}
+
+// lockedRows is a store in which another session has locked the rows of all names that begin with "locked/".
+type lockedRows struct{ store.Store }
+
+func (s lockedRows) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
+	if strings.HasPrefix(c.Name, "locked/") {
+		<-ctx.Done()
+		return store.Lease{}, downError(ctx.Err())
+	}
+	return s.Store.Acquire(ctx, c)
+}
+
 func TestLimiterLearnsTheLagOfTheReplicas(t *testing.T) {
 	const lag = 300 * time.Millisecond
 	bubble(t, "from each grant", func(t *testing.T) {

@@ -32,10 +32,16 @@ type Gate struct {
 	// Lag is how long the latest grant took to reach the replicas. Callers need that time after the store has responded.
 	Lag time.Duration
 
+	// overtaken is the number of earlier requests that the latest grant has left behind, if that grant was quick. They
+	// cannot form a queue, or the grant would have waited in it. So they do not count against the limit. Otherwise requests
+	// that wait for locked rows would take up all the room.
+	overtaken int
+
 	limit    limit
 	calls    int       // requests and releases in flight
 	requests int       // requests in flight
 	sent     time.Time // when the last request was sent
+	number   int       // the number of that request
 	resumed  time.Time // when the last stall or drain ended
 
 	lanes    [Lanes]lane
@@ -170,15 +176,14 @@ func (g *Gate) fits(now time.Time, e *entry) bool {
 	// if nothing moves, one more request is sent from time to time as a probe. A drain needs probes for the same
 	// reason.
 	probeDue := now.Sub(g.sent) > max(g.limit.target(), g.limit.previous/2)
-	spare := g.limit.spare(now.Add(g.Lag), e.deadline)
+	spare := g.limit.spare(now.Add(min(g.Lag, e.deadline.Sub(now)/2)), e.deadline) // the lag may be long out of date
 	if g.requests < g.limit.guess(now, spare) || probeDue && (g.Stalls(now) || g.limit.draining(now)) {
 		return true
 	}
-	// If requests could take all the room, they would travel in one batched statement and their releases in the next, and
-	// the store would be idle while each is on the network. So requests get less than the limit, and all calls together
-	// get more. Requests and releases then overlap.
-	allowed := g.limit.allowed(now, spare)
-	if g.requests >= max(allowed*3/4, minCalls) || g.calls >= max(allowed*5/4, minCalls) {
+	// Releases may exceed the limit a little, so that they overlap with the next requests. Otherwise all requests would
+	// travel in one batched statement and their releases in the next, and the store would be idle in between.
+	allowed, requests := g.limit.allowed(now, spare), g.requests-g.overtaken
+	if g.calls-g.overtaken >= max(allowed*5/4, minCalls) || requests >= max(min(allowed, g.limit.callsIn(spare)*3/4), minCalls) {
 		return false
 	}
 	// Once its batched statements are full, a SQL store queues requests separately from releases, so requests get only
@@ -208,6 +213,7 @@ func (g *Gate) Stalls(now time.Time) bool { return now.Sub(g.limit.heard) > g.li
 // Call is a request or a release in flight.
 type Call struct {
 	sent    time.Time
+	number  int  // of a request, in the order of sending
 	load    int  // the number of calls in flight when it was sent, including itself
 	first   bool // it was sent before the first response
 	request bool
@@ -217,8 +223,9 @@ type Call struct {
 func (g *Gate) Send(now time.Time) Call {
 	g.sent = now
 	g.requests++
+	g.number++
 	c := g.SendRelease(now)
-	c.request = true
+	c.request, c.number = true, g.number
 	return c
 }
 
@@ -248,6 +255,12 @@ func (g *Gate) End(now time.Time, c Call, outcome Outcome) {
 	if g.calls--; c.request {
 		g.requests--
 	}
+	if outcome == Granted && now.Sub(c.sent) < g.limit.baseline+Slack/2 {
+		g.overtaken = max(g.requests-(g.number-c.number), 0) // all but those that were sent later
+	} else if outcome == Granted {
+		g.overtaken = 0
+	}
+	g.overtaken = min(g.overtaken, g.requests)
 	// After a stall or a drain, the measured throughput is too low for a while (see [Gate.showsOverload]).
 	if g.Stalls(now) || g.limit.draining(now) {
 		g.resumed = now

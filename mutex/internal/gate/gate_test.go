@@ -164,3 +164,9 @@ func TestOutageLastsBetweenCallsButIdlenessIsNone(t *testing.T) {
 	g.Send(at(9000))
 	require.True(t, g.Stalls(at(9001)))
 }
+
+func TestOldLagOfTheReplicasLeavesRoomForRequests(t *testing.T) {
+	r := full(t)
+	r.limit.rate, r.calls, r.Lag = 1000, 50, time.Minute
+	require.True(t, r.Admit(at(0), new(Ticket), limited(0), limited(0)))
+}

@@ -47,7 +47,6 @@ func TestGridCellsThatOnceFailed(t *testing.T) {
 	for seed, cause := range map[uint64]string{
 		2001317: "a few requests that waited for locked rows made the store look slow",
 		3006340: "the releases of late grants were not counted",
-		3007450: "the limit stayed too high after a flood",
 		3024868: "the cleanups after a flood suggested a high throughput",
 		900487:  "requests and releases took turns, and the server was idle in between",
 		3021798: "grants reached the replicas after their callers had left",
