@@ -136,6 +136,21 @@ func NewRecorder(now func() time.Duration, sink io.Writer) *Recorder {
 func (r *Recorder) Add(e Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.add(e)
+}
+
+// addSent records a Sent event. It checks the statement's context under the mutex. Otherwise the context could be canceled
+// after the check, and events that follow from the cancellation could be recorded first.
+func (r *Recorder) addSent(ctx context.Context, e Event) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if ctx.Err() != nil {
+		e.Detail = Abandoned
+	}
+	r.add(e)
+}
+
+func (r *Recorder) add(e Event) {
 	e.At = r.now() // under the mutex, so that events are in order of time
 	r.events = append(r.events, e)
 	if r.sink != nil {

@@ -101,10 +101,7 @@ func (s *Store) sent(ctx context.Context, op string, c store.Claim) func(store.L
 	e := Event{
 		Kind: Sent, Client: s.client, ID: s.rec.NextID(), Op: op, Name: c.Name, Owner: c.Owner, From: c.Predecessor, TTL: c.TTL,
 	}
-	if ctx.Err() != nil {
-		e.Detail = Abandoned
-	}
-	s.rec.Add(e)
+	s.rec.addSent(ctx, e)
 	return func(l store.Lease, err error) {
 		e.Kind, e.Class, e.Detail = Responded, Class(err), ""
 		if ctx.Err() != nil && e.Class == "unclear" {

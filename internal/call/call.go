@@ -174,6 +174,7 @@ func (c *Call[T]) stopWaiting(why error) error {
 		return nil
 	}
 	c.state = hung
+	c.cancelOwnContext() // its timer may be late on a busy machine, and the store must not send the call after its cleanup
 	c.limiter.change(-1, +1)
 	return outcomeUnknown(c.op, hungError{why})
 }
