@@ -182,8 +182,13 @@ func (g *Gate) fits(now time.Time, e *entry) bool {
 	}
 	// Releases may exceed the limit a little, so that they overlap with the next requests. Otherwise all requests would
 	// travel in one batched statement and their releases in the next, and the store would be idle in between.
-	allowed, requests := g.limit.allowed(now, spare), g.requests-g.overtaken
-	if g.calls-g.overtaken >= max(allowed*5/4, minCalls) || requests >= max(min(allowed, g.limit.callsIn(spare)*3/4), minCalls) {
+	allowed := g.limit.allowed(now, spare)
+	if g.calls-g.overtaken >= max(allowed*5/4, minCalls) {
+		return false
+	}
+	// Those releases take some of a caller's spare time, so requests get less of it, unless the network alone needs it.
+	share := max(g.limit.callsIn(spare)*3/4, g.limit.callsIn(g.limit.baseline+Slack))
+	if g.requests-g.overtaken >= max(min(allowed, share), minCalls) {
 		return false
 	}
 	// Once its batched statements are full, a SQL store queues requests separately from releases, so requests get only
