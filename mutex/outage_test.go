@@ -11,7 +11,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 )
 
-// TestOutagesThatALockSurvives checks the last two columns of "What to set" in docs/failover.md.
+// TestOutagesThatALockSurvives checks the last two columns of "Choosing a TTL" in docs/settings.md.
 func TestOutagesThatALockSurvives(t *testing.T) {
 	for ttl, column := range map[time.Duration]time.Duration{
 		2 * time.Second:  time.Second,

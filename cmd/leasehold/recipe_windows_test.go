@@ -13,12 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestScheduledTaskRecipe runs the lines of docs/jobs.md, with a temporary directory for C: and an SQLite store. It
+// TestScheduledTaskRecipe runs the lines of examples/schedulers.md, with a temporary directory for C: and an SQLite store. It
 // creates no task: it starts what schtasks would be told to start.
 func TestScheduledTaskRecipe(t *testing.T) {
 	t.Parallel()
 	drive := t.TempDir()
-	page, err := os.ReadFile("../../docs/jobs.md")
+	page, err := os.ReadFile("../../examples/schedulers.md")
 	require.NoError(t, err)
 	find := func(pattern string) string {
 		found := regexp.MustCompile(pattern).FindSubmatch(page)

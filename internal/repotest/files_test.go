@@ -20,10 +20,10 @@ func read(t *testing.T, file string) string {
 	return strings.ReplaceAll(string(text), "\r\n", "\n")
 }
 
-// pages returns the Markdown files in the root and in the directories directly below it, as paths from the root.
+// pages returns the Markdown files in the root, in the directories directly below it and in the examples, as paths from the root.
 func pages(t *testing.T) []string {
 	var all []string
-	for _, pattern := range []string{"*.md", "*/*.md"} {
+	for _, pattern := range []string{"*.md", "*/*.md", "examples/*/*.md"} {
 		found, err := fs.Glob(os.DirFS(root), pattern)
 		require.NoError(t, err)
 		require.NotEmpty(t, found)

@@ -20,29 +20,67 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 )
 
-// TestReadmeProgram runs two copies of the README's first sample at once, exactly as it is printed.
-func TestReadmeProgram(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	demo := build(t, dir, write(t, dir, "main.go", samples(t, "README.md")[0]))
+// readmeProgram surrounds the README's handler and its setup. It sends one request while the invoice is locked and one
+// afterward, and prints the status and the state of the invoice each time.
+const readmeProgram = `package main
 
-	// Both copies append to one file, so the order of its lines is the order of the events.
-	log, err := os.OpenFile(filepath.Join(dir, "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	require.NoError(t, err)
-	defer log.Close()
-	var copies []*exec.Cmd
-	for range 2 {
-		cmd := exec.CommandContext(t.Context(), demo)
-		cmd.Dir, cmd.Stderr = dir, log
-		require.NoError(t, cmd.Start())
-		copies = append(copies, cmd)
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"log"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+
+	"github.com/aaravsoft/leasehold"
+	"github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/mutex/mutexhttp"
+)
+
+var db *sql.DB
+
+HANDLER
+
+func main() {
+	ctx := context.Background()
+	dsn := os.Args[1]
+	SETUP
+	db = must(sql.Open("sqlserver", dsn))
+	must(db.Exec("CREATE TABLE invoices (id NVARCHAR(10) NOT NULL, paid INT NOT NULL, CONSTRAINT pk PRIMARY KEY (id))"))
+	must(db.Exec("INSERT INTO invoices (id, paid) VALUES (N'42', 0)"))
+	fmt.Println(mutex.Do(ctx, "invoice/42", post), post(ctx))
+}
+
+func post(ctx context.Context) error {
+	request, response := httptest.NewRequestWithContext(ctx, "POST", "/", nil), httptest.NewRecorder()
+	request.SetPathValue("id", "42")
+	settle(response, request)
+	var paid int
+	err := db.QueryRow("SELECT paid FROM invoices").Scan(&paid)
+	fmt.Println(response.Code, paid)
+	return err
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
 	}
-	for _, cmd := range copies {
-		require.NoError(t, cmd.Wait())
-	}
-	printed, err := os.ReadFile(log.Name())
-	require.NoError(t, err)
-	require.Regexp(t, `^(.* started\n.* finished\n){2}$`, string(printed))
+	return value
+}
+`
+
+// TestReadmeHandler runs the README's samples on the simulated SQL Server. It changes only the connection string.
+func TestReadmeHandler(t *testing.T) {
+	t.Parallel()
+	pace.Long(t) // it links all drivers
+	blocks, dir := samples(t, "README.md"), t.TempDir()
+	_, setup, _ := strings.Cut(blocks[1], "\n")
+	source := strings.NewReplacer("HANDLER", blocks[0], "SETUP", setup).Replace(readmeProgram)
+
+	out := output(t, dir, build(t, dir, write(t, dir, "main.go", source)), simtest.Run(t, mssqlsim.Options{}).DSN())
+	require.Equal(t, "500 0\n200 1\n<nil> <nil>\n", out, "the first request is nested in a lock of the same name")
 }
 
 const tutorialPage = "docs/getting-started.md"

@@ -143,7 +143,7 @@ func TestRecommendedTTL(t *testing.T) {
 	}
 }
 
-// TestOutagesThatAJobSurvives checks the times for the default TTL in docs/failover.md.
+// TestOutagesThatAJobSurvives checks the times for the default TTL in docs/settings.md.
 func TestOutagesThatAJobSurvives(t *testing.T) {
 	for outage, fault := range map[time.Duration]faultstore.Fault{
 		6500 * time.Millisecond: {Ops: faultstore.Renew, Fail: &store.UnavailableError{Op: "renew"}},
