@@ -88,7 +88,7 @@ func (a *app) breakGrant(ctx context.Context, st address.Store, claim store.Clai
 		jobs.NewOperator(st, askLimit).RecordEnd(ctx, l)
 		return a.printf("%s is free now\n", display.Quote(claim.Name))
 	}
-	if handle.IsDetached(claim.Owner) { // No process will notice the break, and work between two steps may rely on the time.
+	if handle.KindOf(claim.Owner) == handle.Detached { // No process will notice the break, and work between two steps may rely on the time.
 		return a.printf("%s is taken from its handle; it is free when the handle is released, at the latest in %s\nto free it at once: %s\n",
 			display.Quote(claim.Name), display.Span(l.Left), a.breakCommand(l, "--now"))
 	}

@@ -115,7 +115,7 @@ func (a *app) showAsText(l, next store.Lease, history jobs.History) error {
 	case store.IsBroken(l.Owner):
 		add("State", "broken: free when its last holder has stopped, or when it expires")
 		add("To free it now", a.breakCommand(l, "--now"))
-	case handle.IsDetached(l.Owner):
+	case handle.KindOf(l.Owner) == handle.Detached:
 		add("State", "detached: it is held for a handle, and no process renews it")
 		add("To free it now", a.breakCommand(l, "--now"))
 	default:

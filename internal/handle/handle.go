@@ -1,4 +1,4 @@
-// Package handle encodes the handle of a detached lock, and recognizes the rows that belong to a handle.
+// Package handle encodes the handle of a detached lock, and tells from its owner what kind of lock a row is.
 //
 // A handle lets a lock outlive the process that acquired it. It contains the name of the lock, the duration for which the
 // lock was detached, and a random secret. The table needs no further column, because the handle's ID, which is a hash of
@@ -15,8 +15,6 @@ package handle
 
 import (
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/base32"
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
@@ -76,10 +74,10 @@ func (h Handle) Encode() string {
 
 var anyVersion = regexp.MustCompile(`^lh[0-9]{1,3}_`)
 
-// Parse decodes the text of a handle, and ignores white space around it. Errors have the class [store.ErrInvalid]. They
-// never quote the text, which may be most of a valid handle, or some other secret that was passed by mistake.
+// Parse decodes the text of a handle, and ignores white space around it and a byte order mark. Errors match [ErrMalformed].
+// They never quote the text, which may be most of a valid handle, or some other secret that was passed by mistake.
 func Parse(text string) (Handle, error) {
-	text = strings.TrimSpace(text)
+	text = strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
 	encoded, known := strings.CutPrefix(text, prefix)
 	switch {
 	case text == "":
@@ -106,59 +104,12 @@ func decode(encoded string) (h Handle, ok bool) {
 	h.secret = [secretBytes]byte(raw)
 	h.Duration = time.Duration(binary.BigEndian.Uint32(raw[secretBytes:])) * time.Millisecond
 	h.Name = string(raw[secretBytes+durationBytes : len(raw)-checksumBytes])
-	claim := store.Claim{Name: h.Name, Owner: Detached, TTL: h.Duration}
+	claim := store.Claim{Name: h.Name, Owner: detached, TTL: h.Duration}
 	// Encoding the fields again verifies the checksum.
 	return h, h.Encode() == prefix+encoded && h.Duration >= MinDuration && h.Duration <= MaxDuration && claim.Validate() == nil
 }
 
-func invalid(why string) error { return fmt.Errorf("%w handle: %s", store.ErrInvalid, why) }
+// ErrMalformed is a kind of [store.ErrInvalid]. It means that a text is not an intact handle.
+var ErrMalformed = fmt.Errorf("%w handle", store.ErrInvalid)
 
-// The first part of the owner of a row that belongs to a handle.
-const (
-	Detached = "detached"
-	Borrowed = "borrowed"
-)
-
-// ownerPrefix returns the beginning of the handle's owners in one state, which is Detached or Borrowed.
-func (h Handle) ownerPrefix(state string) string {
-	const idBytes = 10
-	sum := sha256.Sum256(h.fields())
-	return state + "/" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:idBytes]))
-}
-
-// NewDetachedOwner returns a new owner ID for the row while no guard has the lock.
-func (h Handle) NewDetachedOwner() string { return store.NewOwner(h.ownerPrefix(Detached)) }
-
-// NewBorrowedOwner returns a new owner ID for the row while a guard of the given instance has borrowed the lock.
-func (h Handle) NewBorrowedOwner(instance string) string {
-	// Shorten the instance, so that the owner has room for the prefix of a Break, which would otherwise cut off the ID.
-	const maxInstance = 72
-	instance = strings.ToValidUTF8(instance[:min(len(instance), maxInstance)], "")
-	return store.NewOwner(h.ownerPrefix(Borrowed) + "/" + instance)
-}
-
-// Owns reports whether a row belongs to the handle. The row may have expired, or an operator may have broken it.
-func (h Handle) Owns(row store.Lease) bool {
-	return h.inState(row, Detached) || h.inState(row, Borrowed)
-}
-
-// InUse reports whether the guard that has borrowed the lock may still have a live context.
-//
-// A borrower acquires and renews the row for its own TTL plus the handle's Duration, but trusts it only for the TTL. So
-// when no more than Duration is left, the borrower's lease has expired by the database's clock, exactly like an ordinary
-// lease with nothing left. The rest of the time keeps the lock for the handle if the borrower has crashed.
-func (h Handle) InUse(row store.Lease) bool { return h.inState(row, Borrowed) && row.Left > h.Duration }
-
-func (h Handle) inState(row store.Lease, state string) bool {
-	return strings.HasPrefix(strings.TrimPrefix(row.Owner, store.Broken+"/"), h.ownerPrefix(state)+"/")
-}
-
-var ownerWithID = regexp.MustCompile(`^(` + Detached + `|` + Borrowed + `)/[a-z2-7]{16}/`)
-
-// WithoutID removes the ID of a handle from an owner, because it means nothing to people. Other owners stay as they are.
-func WithoutID(owner string) string { return ownerWithID.ReplaceAllString(owner, "$1/") }
-
-// IsDetached reports whether an owner is that of a detached lock, whichever handle it belongs to.
-func IsDetached(owner string) bool {
-	return strings.HasPrefix(owner, Detached+"/") && ownerWithID.MatchString(owner)
-}
+func invalid(why string) error { return fmt.Errorf("%w: %s", ErrMalformed, why) }

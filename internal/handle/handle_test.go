@@ -98,9 +98,6 @@ func TestInUse(t *testing.T) {
 func TestOwnersForPeople(t *testing.T) {
 	h := New("deploy", time.Hour)
 	assert.Regexp(t, `^borrowed/web1/[a-z2-7]{16}$`, WithoutID(h.NewBorrowedOwner("web1")))
-	assert.True(t, IsDetached(h.NewDetachedOwner()))
 	ordinary := store.NewOwner("detached")
 	assert.Equal(t, ordinary, WithoutID(ordinary))
-	assert.False(t, IsDetached(ordinary))
-	assert.False(t, IsDetached(h.NewBorrowedOwner("web1")))
 }
