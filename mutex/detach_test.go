@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	_ "modernc.org/sqlite"
 
 	"github.com/aaravsoft/leasehold/guard"
+	"github.com/aaravsoft/leasehold/internal/testkit/emptydb"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
@@ -235,12 +235,9 @@ func TestDetachRefuses(t *testing.T) {
 		}))
 	})
 	t.Run("inside DoTx", func(t *testing.T) {
-		db, err := sql.Open("sqlite", ":memory:")
-		require.NoError(t, err)
-		defer db.Close()
 		c, err := New(memory.New(), Config{})
 		require.NoError(t, err)
-		require.NoError(t, c.DoTx(t.Context(), db, "a", func(ctx context.Context, _ *sql.Tx) error {
+		require.NoError(t, c.DoTx(t.Context(), emptydb.Open(t).DB, "a", func(ctx context.Context, _ *sql.Tx) error {
 			return refused(t, c, innermostGuard(ctx), time.Hour, "DoTx")
 		}))
 	})

@@ -7,13 +7,10 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store/memory"
-	"github.com/aaravsoft/leasehold/store/sqlite"
 )
 
 // newClient returns a client whose locks are kept in memory. A real program uses a store such as store/postgres.
@@ -136,36 +133,13 @@ func ExampleClient_TryLock() {
 	// held by the first guard: true
 }
 
-// The locks and the data must be in the same database. This example uses one SQLite file for both.
+// The locks and the data must be in the same database. Package store/sqlite has a complete program.
 func ExampleClient_DoTx() {
-	ctx := context.Background()
-	dir, err := os.MkdirTemp("", "example")
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer os.RemoveAll(dir)
-	path := filepath.Join(dir, "app.db")
-
-	st, err := sqlite.Open(path)
-	if err != nil {
-		log.Fatal(err)
-	}
-	locks, err := mutex.New(st, mutex.Config{CloseStore: true})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer locks.Close(ctx)
-
-	db, err := sql.Open("sqlite", path+"?_txlock=immediate&_pragma=busy_timeout(5000)")
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer db.Close()
-	if _, err := db.ExecContext(ctx, "CREATE TABLE payments (invoice INTEGER)"); err != nil {
-		log.Fatal(err)
-	}
-
-	err = locks.DoTx(ctx, db, "invoice/42", func(ctx context.Context, tx *sql.Tx) error {
+	var (
+		locks *mutex.Client // the application's client
+		db    *sql.DB       // the application's pool
+	)
+	err := locks.DoTx(context.Background(), db, "invoice/42", func(ctx context.Context, tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, "INSERT INTO payments VALUES (42)")
 		return err
 	})
@@ -177,7 +151,6 @@ func ExampleClient_DoTx() {
 	default:
 		fmt.Println("committed")
 	}
-	// Output: committed
 }
 
 func ExampleClient_Holder() {

@@ -1,42 +1,73 @@
 package repotest
 
 import (
-	"os/exec"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
-// Package leasehold links all drivers. A program that imports other packages gets only the driver of its store, and
-// mutexpgx counts as a part of PostgreSQL's.
-func TestPackagesLinkOnlyTheirOwnDriver(t *testing.T) {
-	storeOf := map[string]string{
-		"github.com/microsoft/go-mssqldb": "store/mssql",
-		"github.com/jackc/pgx/v5":         "store/postgres",
-		"github.com/go-sql-driver/mysql":  "store/mysql",
-		"modernc.org/sqlite":              "store/sqlite",
+// usersOf says which public packages may depend on a driver, besides package leasehold, which links them all.
+var usersOf = map[string][]string{
+	"github.com/microsoft/go-mssqldb": {"store/mssql"},
+	"github.com/jackc/pgx":            {"store/postgres", "mutex/mutexpgx"},
+	"github.com/go-sql-driver/mysql":  {"store/mysql"},
+	"modernc.org/sqlite":              {"store/sqlite"},
 
-		"github.com/microsoft/go-mssqldb/azuread": "", // it brings Azure's SDK
+	"github.com/microsoft/go-mssqldb/azuread": nil, // it brings Azure's SDK
+}
+
+// A service links and downloads only the driver of its store. Test files count too, because `go mod tidy` records the
+// dependencies of the tests of every package that a program links. A test that needs another driver belongs in the
+// module's root package.
+func TestPackagesNeedOnlyTheirOwnDriver(t *testing.T) {
+	byPath := map[string]pkg{}
+	for _, p := range packages(t) {
+		byPath[p.ImportPath] = p
 	}
-	out, err := exec.CommandContext(t.Context(), "go", "list", "-f", `{{.ImportPath}} {{join .Deps " "}}`, module+"/...").Output()
-	require.NoError(t, err)
-	seen := 0
-	for line := range strings.Lines(string(out)) {
-		paths := strings.Fields(line)
-		name := pkg{ImportPath: paths[0]}.name()
-		if !isPublic(name) || name == "" {
+	for _, p := range byPath {
+		if !isPublic(p.name()) || p.name() == "" {
 			continue
 		}
-		for _, path := range paths[1:] {
-			if owner, isDriver := storeOf[path]; isDriver {
-				assert.Equal(t, owner, strings.Replace(name, "mutex/mutexpgx", "store/postgres", 1), "%s links %s", name, path)
-				seen++
+		t.Run(p.name(), func(t *testing.T) {
+			needed := neededBy(p, byPath)
+			for driver, users := range usersOf {
+				var chain string
+				for path := range needed {
+					if within(path, []string{driver}) {
+						chain = needed[path]
+					}
+				}
+				if slices.Contains(users, p.name()) {
+					assert.NotEmpty(t, chain, "the package no longer needs %s", driver)
+				} else {
+					assert.Empty(t, chain, "the package's users would download %s", driver)
+				}
+			}
+		})
+	}
+}
+
+// neededBy returns the packages that p links, and those that their tests link, each with a chain of imports that leads
+// to it. It does not look into other modules.
+func neededBy(p pkg, byPath map[string]pkg) map[string]string {
+	chains := map[string]string{}
+	var visit func(chain string, paths ...string)
+	visit = func(chain string, paths ...string) {
+		for _, path := range paths {
+			if chains[path] == "" {
+				chains[path] = chain + " -> " + path
+				visit(chains[path], byPath[path].Imports...)
 			}
 		}
 	}
-	require.NotZero(t, seen)
+	visit("program", p.ImportPath)
+	for path, chain := range maps.Clone(chains) {
+		visit(chain+" (test)", slices.Concat(byPath[path].TestImports, byPath[path].XTestImports)...)
+	}
+	return chains
 }
 
 // isPublic reports whether users import a package of this module.

@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/emptydb"
@@ -84,7 +83,6 @@ func TestLongOutageLosesLocks(t *testing.T) {
 }
 
 type (
-	pgxTx   struct{ pgx.Tx }
 	querier interface {
 		QueryContext(context.Context, string, ...any) (*sql.Rows, error)
 	}
@@ -98,11 +96,11 @@ func TestFenceAcceptsWhatTheStoresAccept(t *testing.T) {
 	g, err := kit.Client.Lock(t.Context(), "job")
 	require.NoError(t, err)
 	defer g.Unlock()
-	accepted := []any{tx, struct{ *sql.Tx }{tx}, struct{ querier }{tx}, struct{ rowQuerier }{tx}, pgxTx{}}
+	accepted := []any{tx, struct{ *sql.Tx }{tx}, struct{ querier }{tx}, struct{ rowQuerier }{tx}}
 	for _, tx := range accepted {
 		require.NoError(t, g.Fence(t.Context(), tx), "%T", tx)
 	}
-	for _, tx := range []any{nil, emptydb.Open(t).DB, new(sql.Conn), new(pgx.Conn)} {
+	for _, tx := range []any{nil, emptydb.Open(t).DB, new(sql.Conn)} {
 		require.ErrorIs(t, g.Fence(t.Context(), tx), mutex.ErrInvalid, "%T", tx)
 	}
 	kit.Lose("job")

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	_ "modernc.org/sqlite"
 
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
@@ -31,15 +30,6 @@ func TestFence(t *testing.T) {
 			require.ErrorContains(t, err, "another database")
 			require.NoError(t, tx.Rollback())
 		}
-
-		file, err := sql.Open("sqlite", ":memory:")
-		require.NoError(t, err)
-		defer file.Close()
-		tx := begin(t, file, sql.LevelDefault)
-		defer tx.Rollback()
-		err = s.Fence(t.Context(), tx, c)
-		require.ErrorIs(t, err, store.ErrInvalid)
-		require.ErrorContains(t, err, "not one of SQL Server")
 	})
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
-	_ "modernc.org/sqlite"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/store"
@@ -140,18 +139,6 @@ func TestFenceAgainstOtherHolders(t *testing.T) {
 
 func TestFenceRejectsUnusableTransactions(t *testing.T) {
 	h, s, db, _ := fenceSetup(t)
-	t.Run("a transaction of another kind of database", func(t *testing.T) {
-		file, err := sql.Open("sqlite", ":memory:")
-		require.NoError(t, err)
-		defer file.Close()
-		tx, err := file.Begin()
-		require.NoError(t, err)
-		defer tx.Rollback()
-		err = s.Fence(t.Context(), tx, store.Lease{Name: "job", Owner: "me/1"})
-		require.ErrorIs(t, err, store.ErrInvalid)
-		require.ErrorContains(t, err, "not one of PostgreSQL")
-	})
-
 	t.Run("a transaction of another driver for PostgreSQL", func(t *testing.T) {
 		for driver, want := range map[failing]error{
 			"25P02": store.ErrInvalid, // an earlier statement has failed

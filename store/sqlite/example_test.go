@@ -2,12 +2,15 @@ package sqlite_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"path/filepath"
 	"time"
 
+	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/sqlite"
 )
@@ -46,4 +49,48 @@ func ExampleOpen() {
 	// nightly-report <nil>
 	// held: true
 	// released: true
+}
+
+// The locks and the data must be in the same database. This example uses one SQLite file for both.
+func Example_transaction() {
+	ctx := context.Background()
+	dir, err := os.MkdirTemp("", "example")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	path := filepath.Join(dir, "app.db")
+
+	st, err := sqlite.Open(path)
+	if err != nil {
+		log.Fatal(err)
+	}
+	locks, err := mutex.New(st, mutex.Config{CloseStore: true})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locks.Close(ctx)
+
+	db, err := sql.Open("sqlite", path+"?_txlock=immediate&_pragma=busy_timeout(5000)")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer db.Close()
+	if _, err := db.ExecContext(ctx, "CREATE TABLE payments (invoice INTEGER)"); err != nil {
+		log.Fatal(err)
+	}
+
+	err = locks.DoTx(ctx, db, "invoice/42", func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, "INSERT INTO payments VALUES (42)")
+		return err
+	})
+	switch {
+	case errors.Is(err, mutex.ErrUnclear):
+		fmt.Println("the outcome is unknown, so look for the payment before you retry")
+	case err != nil:
+		fmt.Println("rolled back:", err)
+	default:
+		fmt.Println("committed")
+	}
+	// Output: committed
 }

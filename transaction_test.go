@@ -1,4 +1,4 @@
-package mutextest_test
+package leasehold_test
 
 import (
 	"context"
@@ -9,14 +9,21 @@ import (
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
+	"github.com/jackc/pgx/v5"
 	mssql "github.com/microsoft/go-mssqldb"
 	"github.com/stretchr/testify/require"
-	_ "modernc.org/sqlite"
 
+	"github.com/aaravsoft/leasehold"
 	"github.com/aaravsoft/leasehold/internal/testkit/emptydb"
+	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
+	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
+	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/mutex/mutextest"
 )
+
+// The tests in this file need drivers that the packages under test do not link. If they were in those packages, the
+// drivers would appear in the go.sum of every user.
 
 func TestRefusedCommitIsRecognizedForEachDriver(t *testing.T) {
 	for _, test := range []struct {
@@ -49,4 +56,39 @@ func TestDeferredForeignKeyOnSQLiteIsARefusedCommit(t *testing.T) {
 	})
 	require.ErrorContains(t, err, "commit")
 	require.False(t, mutex.IsLockError(err))
+}
+
+func TestFenceRejectsATransactionOfAnotherProduct(t *testing.T) {
+	t.Parallel()
+	for product, address := range map[string]func(*testing.T) string{
+		"PostgreSQL": func(t *testing.T) string { return pgtest.Shared(t) },
+		"SQL Server": func(t *testing.T) string { return simtest.Run(t, mssqlsim.Options{}).DSN() },
+	} {
+		t.Run(product, func(t *testing.T) {
+			db, err := sql.Open("sqlite", ":memory:")
+			require.NoError(t, err)
+			defer db.Close()
+			tx, err := db.BeginTx(t.Context(), nil)
+			require.NoError(t, err)
+			defer tx.Rollback()
+			g, err := open(t, address(t), leasehold.Config{Schema: "fenced"}).Lock(t.Context(), "job")
+			require.NoError(t, err)
+			defer g.Unlock()
+
+			err = g.Fence(t.Context(), tx)
+			require.ErrorIs(t, err, mutex.ErrInvalid)
+			require.ErrorContains(t, err, "not one of "+product)
+		})
+	}
+}
+
+func TestKitFencesTransactionsOfPgx(t *testing.T) {
+	kit, tx := mutextest.New(t, mutex.Config{}), struct{ pgx.Tx }{}
+	g, err := kit.Client.Lock(t.Context(), "job")
+	require.NoError(t, err)
+	defer g.Unlock()
+	require.NoError(t, g.Fence(t.Context(), tx))
+	require.ErrorIs(t, g.Fence(t.Context(), new(pgx.Conn)), mutex.ErrInvalid)
+	kit.Lose("job")
+	require.ErrorIs(t, g.Fence(t.Context(), tx), mutex.ErrLost)
 }

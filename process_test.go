@@ -1,4 +1,4 @@
-package mutex_test
+package leasehold_test
 
 import (
 	"bufio"
@@ -56,7 +56,7 @@ func start(t *testing.T, role, dir string) (*exec.Cmd, *bufio.Scanner) {
 	return cmd, bufio.NewScanner(out)
 }
 
-func open(dir string, cfg mutex.Config) (*sqlite.Store, *mutex.Client, error) {
+func openFile(dir string, cfg mutex.Config) (*sqlite.Store, *mutex.Client, error) {
 	st, err := sqlite.Open(filepath.Join(dir, "locks.db"))
 	if err != nil {
 		return nil, nil, err
@@ -65,9 +65,9 @@ func open(dir string, cfg mutex.Config) (*sqlite.Store, *mutex.Client, error) {
 	return st, locks, err
 }
 
-func openT(t *testing.T, dir string, cfg mutex.Config) (*sqlite.Store, *mutex.Client) {
+func mustOpenFile(t *testing.T, dir string, cfg mutex.Config) (*sqlite.Store, *mutex.Client) {
 	t.Helper()
-	st, locks, err := open(dir, cfg)
+	st, locks, err := openFile(dir, cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		require.NoError(t, locks.Close(context.Background()))
@@ -87,7 +87,7 @@ func countFor() time.Duration {
 // countRole acquires the lock repeatedly. It creates a file while it holds the lock. If the file exists already,
 // another process holds the lock too.
 func countRole(dir string) error {
-	st, locks, err := open(dir, mutex.Config{TTL: 2 * time.Second})
+	st, locks, err := openFile(dir, mutex.Config{TTL: 2 * time.Second})
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func TestProcesses(t *testing.T) {
 
 	t.Run("a holder is stopped for longer than its TTL", func(t *testing.T) {
 		dir := t.TempDir()
-		st, locks := openT(t, dir, mutex.Config{TTL: time.Second})
+		st, locks := mustOpenFile(t, dir, mutex.Config{TTL: time.Second})
 		holder, out := start(t, "hold", dir)
 		owner := next(t, out, "held ")
 
@@ -176,7 +176,7 @@ func TestProcesses(t *testing.T) {
 
 	t.Run("the lock of a killed holder is taken at its expiry, not earlier", func(t *testing.T) {
 		dir := t.TempDir()
-		st, locks := openT(t, dir, mutex.Config{TTL: time.Second})
+		st, locks := mustOpenFile(t, dir, mutex.Config{TTL: time.Second})
 		holder, out := start(t, "hold", dir)
 		next(t, out, "held ")
 		require.NoError(t, holder.Process.Kill())
@@ -198,7 +198,7 @@ func TestProcesses(t *testing.T) {
 
 // holdRole holds a lock until its context ends, and prints what happens.
 func holdRole(dir string) error {
-	st, locks, err := open(dir, mutex.Config{TTL: time.Second})
+	st, locks, err := openFile(dir, mutex.Config{TTL: time.Second})
 	if err != nil {
 		return err
 	}
