@@ -9,6 +9,7 @@
 //   - The JSON files of the same names have the rows of these stores as the release listed them, and the last fencing
 //     token that it issued.
 //   - jobs.json has the rows of some job runs and a pause, and the history that the release read from them.
+//   - handles.json has a handle in each of its states, with its row.
 //
 // The directory first-mysql has the first table format of store/mysql, and testdata/jobs.json has the first format of
 // job records and pauses.

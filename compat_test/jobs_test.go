@@ -47,21 +47,26 @@ func TestRecordsAndPausesStayReadable(t *testing.T) {
 	})
 }
 
+// jobSample is the content of a release's jobs.json.
+type jobSample struct {
+	Now     time.Time
+	Rows    []jobRow
+	History map[string][]mutex.Run
+}
+
+type jobRow struct{ Name, Owner, Metadata string }
+
 // TestJobRowsOfEveryReleaseStayReadable opens the rows that a release wrote for some runs and a pause, and compares the
 // history with what that release reported at the same moment.
 func TestJobRowsOfEveryReleaseStayReadable(t *testing.T) {
 	forEachRelease(t, "jobs.json", func(t *testing.T, file string) {
 		synctest.Test(t, func(t *testing.T) {
-			var sample struct {
-				Now     time.Time
-				Rows    []store.Claim
-				History map[string][]mutex.Run
-			}
+			var sample jobSample
 			require.NoError(t, json.Unmarshal(read(t, file), &sample))
 			time.Sleep(time.Until(sample.Now))
 			st := memory.New()
-			for _, c := range sample.Rows {
-				c.TTL, c.Record = 72*time.Hour, true
+			for _, row := range sample.Rows {
+				c := store.Claim{Name: row.Name, Owner: row.Owner, Metadata: row.Metadata, TTL: 72 * time.Hour, Record: true}
 				_, err := st.Acquire(t.Context(), c)
 				require.NoError(t, err)
 			}

@@ -45,7 +45,7 @@ func runProgram(t *testing.T, file string) {
 }
 
 func newClient(t *testing.T, st store.Store) *mutex.Client {
-	locks, err := mutex.New(st, mutex.Config{})
+	locks, err := mutex.New(st, mutex.Config{Instance: "web1:7"})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, locks.Close(context.WithoutCancel(t.Context()))) })
 	return locks

@@ -1,14 +1,18 @@
 package compat
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,7 +21,9 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
 	"github.com/aaravsoft/leasehold/internal/testkit/mysqltest"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
+	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/memory"
 	"github.com/aaravsoft/leasehold/store/mssql"
 	"github.com/aaravsoft/leasehold/store/mysql"
 	"github.com/aaravsoft/leasehold/store/postgres"
@@ -31,6 +37,9 @@ func TestWriteTheDataOfARelease(t *testing.T) {
 		t.Skip("only with -release")
 	}
 	require.NoError(t, os.MkdirAll(releaseFile(""), 0o750))
+
+	synctest.Test(t, func(t *testing.T) { write(t, "jobs.json", asJSON(t, runJobs(t))) })
+	synctest.Test(t, func(t *testing.T) { write(t, "handles.json", asJSON(t, detachLocks(t))) })
 
 	file, err := sqlite.Open(releaseFile("sqlite.db"))
 	require.NoError(t, err)
@@ -109,7 +118,91 @@ func fill(t *testing.T, st store.Store) []byte {
 	for i, l := range l.Leases {
 		rows[i] = row{l.Name, l.Owner, l.Metadata, l.Acquired, l.Renewed, l.Expires}
 	}
-	text, err := json.MarshalIndent(map[string]any{"LastToken": l.LastToken, "Leases": rows}, "", "\t")
+	return asJSON(t, map[string]any{"LastToken": l.LastToken, "Leases": rows})
+}
+
+func asJSON(t *testing.T, value any) []byte {
+	text, err := json.MarshalIndent(value, "", "\t")
 	require.NoError(t, err)
 	return append(text, '\n')
+}
+
+// lossy is a store that can lose the response to the next write of a job record.
+type lossy struct {
+	*memory.Store
+	loseNext atomic.Bool
+}
+
+func (s *lossy) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
+	l, err := s.Store.Acquire(ctx, c)
+	if c.Record && s.loseNext.Swap(false) {
+		return store.Lease{}, &store.UnavailableError{Op: "acquire", Unclear: true, Err: errors.New("no response")}
+	}
+	return l, err
+}
+
+// runJobs records a success, a failure, a run whose end has a row of its own, runs in slots, and a pause.
+func runJobs(t *testing.T) jobSample {
+	ctx, table := t.Context(), memory.New()
+	st := &lossy{Store: table}
+	locks := newClient(t, st)
+	for i, result := range []error{nil, errors.New("no such bucket"), nil} {
+		time.Sleep(time.Hour)
+		st.loseNext.Store(i == 2)
+		ran, err := locks.Once(ctx, "nightly", time.Hour, func(context.Context) error {
+			time.Sleep(3 * time.Second)
+			return result
+		})
+		require.True(t, ran)
+		require.ErrorIs(t, err, result)
+	}
+	for range 2 {
+		require.NoError(t, locks.Counted("export", 2).Do(ctx, context.Cause, mutex.WithMinHold(time.Minute)))
+	}
+	time.Sleep(2 * time.Minute)
+	require.NoError(t, locks.Pause(ctx, "nightly", 72*time.Hour, "maintenance"))
+	time.Sleep(time.Minute)
+
+	sample := jobSample{Now: time.Now().UTC(), History: map[string][]mutex.Run{}}
+	for _, prefix := range []string{store.Records, "nightly"} {
+		for l, err := range table.List(ctx, prefix) {
+			require.NoError(t, err)
+			sample.Rows = append(sample.Rows, jobRow{l.Name, l.Owner, l.Metadata})
+		}
+	}
+	for _, name := range []string{"nightly", "export", "export (2)"} {
+		runs, err := locks.History(ctx, name)
+		require.NoError(t, err)
+		sample.History[name] = runs
+	}
+	return sample
+}
+
+// detachLocks brings a handle into each of its states.
+func detachLocks(t *testing.T) map[string]handleSample {
+	ctx, st := t.Context(), memory.New()
+	locks := newClient(t, st)
+	samples := map[string]handleSample{}
+	for _, state := range []string{"detached", "borrowed", "returned", "broken"} {
+		g, err := locks.Lock(ctx, "Größe/🔒/"+state, mutex.WithMetadata("by ann"))
+		require.NoError(t, err)
+		h, err := locks.Detach(g, time.Hour)
+		require.NoError(t, err)
+		if state != "detached" {
+			g, err = locks.Borrow(ctx, h)
+			require.NoError(t, err)
+		}
+		switch state {
+		case "returned":
+			err = g.Unlock()
+		case "broken":
+			_, err = st.Break(ctx, g.Name(), g.Owner())
+		}
+		require.NoError(t, err)
+		row, err := st.Get(ctx, g.Name())
+		require.NoError(t, err)
+		samples[state] = handleSample{h, row.Name, row.Owner, row.Metadata, row.Left}
+		_ = g.Unlock() // It reports the loss of the broken lock.
+	}
+	return samples
 }
