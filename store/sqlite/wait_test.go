@@ -3,6 +3,7 @@ package sqlite
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -150,23 +151,39 @@ func TestOpenOfABusyFile(t *testing.T) {
 	require.NoError(t, third.Close())
 }
 
+// Each goroutine takes a name of its own through every operation, and competes with the others for one name per round.
 func TestUseFromManyGoroutines(t *testing.T) {
+	const goroutines, rounds = 8, 5
 	s := openStore(t, newPath(t), systemClock())
+	winners := make(chan string, goroutines*rounds)
 	var wait sync.WaitGroup
-	for i := range 8 {
-		for op, call := range operations("job", store.NewOwner("test")) {
-			wait.Go(func() {
-				for range 5 {
-					err := call(t.Context(), s)
-					for _, class := range []error{nil, store.ErrHeld, store.ErrNotFound} {
-						if errors.Is(err, class) {
-							return
-						}
-					}
-					assert.NoError(t, err, "%s %d", op, i)
+	for i := range goroutines {
+		wait.Go(func() {
+			for round := range rounds {
+				name, owner := fmt.Sprint("own/", i), store.NewOwner("test")
+				for _, op := range []string{"acquire", "renew", "get", "list", "break"} {
+					assert.NoError(t, operations(name, owner)[op](t.Context(), s), op)
 				}
-			})
-		}
+				assert.NoError(t, operations(name, store.BrokenOwner(owner))["release"](t.Context(), s))
+
+				l, err := s.Acquire(t.Context(), store.Claim{Name: fmt.Sprint("shared/", round), Owner: owner, TTL: time.Hour})
+				if !errors.Is(err, store.ErrHeld) && assert.NoError(t, err) {
+					winners <- l.Name + " " + owner
+				}
+			}
+		})
 	}
 	wait.Wait()
+	close(winners)
+
+	var granted, stored []string
+	for winner := range winners {
+		granted = append(granted, winner)
+	}
+	for l, err := range s.List(t.Context(), "") {
+		require.NoError(t, err)
+		stored = append(stored, l.Name+" "+l.Owner)
+	}
+	assert.Len(t, granted, rounds, "each round has one winner")
+	assert.ElementsMatch(t, granted, stored, "only the winners' rows are left")
 }
