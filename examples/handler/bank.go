@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -12,67 +13,71 @@ import (
 	"github.com/aaravsoft/leasehold/mutex/mutexhttp"
 )
 
-const schema = `CREATE TABLE IF NOT EXISTS bookings (account TEXT NOT NULL, cents BIGINT NOT NULL)`
-
 type bank struct {
-	locks   *mutex.Client
 	db      *sql.DB
-	approve func(ctx context.Context, account string) error
+	sql     statements
+	approve func(ctx context.Context, account int64) error
 }
 
-func lockOf(account string) string { return "account/" + account }
-
 func (b *bank) routes() http.Handler {
-	perAccount := mutexhttp.Middleware(b.locks, func(r *http.Request) string { return lockOf(r.PathValue("id")) })
 	mux := http.NewServeMux()
-	mux.Handle("POST /accounts/{id}/pay", perAccount(withCents(b.pay)))
-	mux.Handle("POST /accounts/{id}/deposit", withCents(b.deposit))
+	mux.Handle("POST /accounts/{id}/pay", handler(b.pay))
+	mux.Handle("POST /accounts/{id}/deposit", handler(b.deposit))
 	return mux
 }
 
-// pay runs inside the middleware, so it holds the account's lock from the balance check to the booking.
-func (b *bank) pay(w http.ResponseWriter, r *http.Request, cents int64) error {
-	ctx, account := r.Context(), r.PathValue("id")
+// pay holds the account's lock from the balance check to the booking, so two payments cannot spend the same money.
+func (b *bank) pay(w http.ResponseWriter, r *http.Request, account, cents int64) error {
+	name := fmt.Sprint("account/", account)
+	guard, err := mutex.Lock(r.Context(), name)
+	if err != nil {
+		return err
+	}
+	defer guard.Unlock()
+
+	// The guard's context is canceled if the lock cannot be renewed, so pass it to all the work that needs the lock.
 	var balance int64
-	if err := b.db.QueryRowContext(ctx, `SELECT coalesce(sum(cents), 0) FROM bookings WHERE account = $1`, account).Scan(&balance); err != nil {
+	if err := b.db.QueryRowContext(guard.Context(), b.sql.balance, account).Scan(&balance); err != nil {
 		return err
 	}
 	if balance < cents {
 		http.Error(w, "the balance is too low", http.StatusPaymentRequired)
 		return nil
 	}
-	if err := b.approve(ctx, account); err != nil {
+	if err := b.approve(guard.Context(), account); err != nil {
 		return err
 	}
-	if err := b.book(ctx, account, -cents); err != nil {
+
+	// DoTx commits only if nobody else has held the lock in the meantime, even if this process was frozen for a while.
+	if err := guard.DoTx(b.db, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, b.sql.book, account, -cents)
+		return err
+	}); err != nil {
 		return err
 	}
 	fmt.Fprintln(w, "balance:", balance-cents)
 	return nil
 }
 
-func (b *bank) deposit(_ http.ResponseWriter, r *http.Request, cents int64) error {
-	return b.book(r.Context(), r.PathValue("id"), cents)
+// deposit needs no lock, because it does not depend on the balance.
+func (b *bank) deposit(_ http.ResponseWriter, r *http.Request, account, cents int64) error {
+	_, err := b.db.ExecContext(r.Context(), b.sql.book, account, cents)
+	return err
 }
 
-// book records an amount. WithJoin lets it run under the lock that pay already holds, and makes it acquire the lock
-// when deposit calls it. DoTx commits only if no other process has held the lock in the meantime, even if this process
-// was frozen for a while.
-func (b *bank) book(ctx context.Context, account string, cents int64) error {
-	return b.locks.DoTx(ctx, b.db, lockOf(account), func(ctx context.Context, tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, `INSERT INTO bookings (account, cents) VALUES ($1, $2)`, account, cents)
-		return err
-	}, mutex.WithJoin(), mutex.WithWait(time.Second))
-}
-
-// withCents parses the amount in the request, calls serve, and turns its error into a response.
-func withCents(serve func(w http.ResponseWriter, r *http.Request, cents int64) error) http.HandlerFunc {
+// handler parses a request, calls serve with a timeout, and turns its error into a response.
+func handler(serve func(w http.ResponseWriter, r *http.Request, account, cents int64) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		cents, err := strconv.ParseInt(r.URL.Query().Get("cents"), 10, 32)
-		if err != nil || cents <= 0 {
-			http.Error(w, "cents must be a positive number", http.StatusBadRequest)
-		} else if err := serve(w, r, cents); err != nil {
-			mutexhttp.Error(w, r, err)
+		account, accountErr := strconv.ParseInt(r.PathValue("id"), 10, 64)
+		cents, centsErr := strconv.ParseInt(r.URL.Query().Get("cents"), 10, 32)
+		if errors.Join(accountErr, centsErr) != nil || cents <= 0 {
+			http.Error(w, "the account must be a number, and cents a positive number", http.StatusBadRequest)
+			return
+		}
+		ctx, cancel := context.WithTimeout(r.Context(), 30*time.Second) // Lock waits for as long as its context allows.
+		defer cancel()
+		if err := serve(w, r.WithContext(ctx), account, cents); err != nil {
+			mutexhttp.Error(w, r, err) // 409 if the lock is held, and 503 if it is lost or the database is down
 		}
 	}
 }

@@ -22,6 +22,17 @@ func (b *bank) post(action string) int {
 	return response.Code
 }
 
+// payAtOnce sends n concurrent payments of 200 cents, and returns their statuses.
+func (b *bank) payAtOnce(n int) []int {
+	var requests sync.WaitGroup
+	statuses := make([]int, n)
+	for i := range statuses {
+		requests.Go(func() { statuses[i] = b.post("pay?cents=200") })
+	}
+	requests.Wait()
+	return statuses
+}
+
 // TestPay needs no server: the locks are in memory, and the bookings in a file. Its waits take no real time.
 func TestPay(t *testing.T) {
 	for name, test := range map[string]struct {
@@ -33,7 +44,7 @@ func TestPay(t *testing.T) {
 		"held":                         {func(_ *bank, kit *mutextest.Kit) { kit.Hold("account/42") }, []int{409}, 500},
 		"down":                         {func(_ *bank, kit *mutextest.Kit) { kit.Outage() }, []int{503}, 500},
 		"lost": {func(b *bank, kit *mutextest.Kit) {
-			b.approve = func(context.Context, string) error {
+			b.approve = func(context.Context, int64) error {
 				kit.Lose("account/42")
 				return nil
 			}
@@ -41,26 +52,17 @@ func TestPay(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				db, err := openDB("sqlite:" + filepath.Join(t.TempDir(), "bank.db"))
-				require.NoError(t, err)
-				defer db.Close()
-				_, err = db.ExecContext(t.Context(), schema)
-				require.NoError(t, err)
 				kit := mutextest.New(t, mutex.Config{})
-				b := &bank{locks: kit.Client, db: db, approve: askFraudService}
+				mutex.SetDefault(kit.Client)
+				b, err := openBank(t.Context(), kit.Client, "sqlite:"+filepath.Join(t.TempDir(), "bank.db"))
+				require.NoError(t, err)
+				defer b.db.Close()
 				require.Equal(t, http.StatusOK, b.post("deposit?cents=500"))
 
 				test.before(b, kit)
-				var requests sync.WaitGroup
-				statuses := make([]int, len(test.statuses))
-				for i := range statuses {
-					requests.Go(func() { statuses[i] = b.post("pay?cents=200") })
-				}
-				requests.Wait()
-
-				assert.ElementsMatch(t, test.statuses, statuses)
+				assert.ElementsMatch(t, test.statuses, b.payAtOnce(len(test.statuses)))
 				var balance int
-				require.NoError(t, db.QueryRowContext(t.Context(), "SELECT sum(cents) FROM bookings").Scan(&balance))
+				require.NoError(t, b.db.QueryRowContext(t.Context(), "SELECT sum(cents) FROM bookings").Scan(&balance))
 				assert.Equal(t, test.balance, balance)
 			})
 		})
