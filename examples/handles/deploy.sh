@@ -1,7 +1,13 @@
 #!/bin/sh
-# Runs two steps under one deploy lock. In a pipeline, each command can run on another machine.
 set -e
-handle=$(leasehold acquire deploy --for 1h --wait 30m --metadata "by $USER")
-trap 'leasehold release "$handle"' EXIT
+handle=
+cleanup() {
+  trap '' HUP INT  # A second Ctrl+C must not interrupt the release.
+  [ -z "$handle" ] || leasehold release "$handle" --wait 1m
+}
+trap cleanup EXIT
+trap 'exit 1' HUP INT TERM  # Otherwise dash skips the EXIT trap.
+
+handle=$(leasehold acquire deploy --for 1h --wait 30m)
 leasehold run --handle "$handle" -- ./migrate.sh
 leasehold run --handle "$handle" -- ./rollout.sh
