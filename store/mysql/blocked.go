@@ -17,10 +17,16 @@ import (
 // The server reports every lock timeout with the same error. These statements find out which lock it was, and who holds
 // it.
 const (
-	// tableProbeSQL takes the same table locks as a grant and commits, but touches no lease's row. It changes nothing.
+	// tableProbeSQL takes the same table locks as a grant and commits, but touches no lease's row. The commit gets a
+	// GTID, so the probe runs only after a grant has tried to commit on the same server.
 	tableProbeSQL = `SET ` + begin + `DELETE FROM {table} WHERE FALSE;
 INSERT INTO {tokens} (token, slot) VALUES (1, CONNECTION_ID());
 DELETE FROM {tokens} WHERE token = 1 AND slot = CONNECTION_ID();` + commit + `SELECT 1, 1`
+
+	// awaitTablesSQL waits for the same table locks without writing. It misses a backup that blocks only commits, which
+	// commitBlockersSQL finds if MariaDB has its plugin metadata_lock_info.
+	awaitTablesSQL    = `SET ` + primaryOnly + `; SELECT 1, 1 FROM {table}, {tokens} WHERE FALSE FOR UPDATE`
+	commitBlockersSQL = `SELECT thread_id, 1 FROM information_schema.metadata_lock_info WHERE lock_mode = 'MDL_BACKUP_WAIT_COMMIT'`
 
 	// lockedRowSQL finds a row that matches a condition and that another session has locked.
 	lockedRowSQL = `SET @name = %[3]s; SELECT l.name, 1 FROM %[1]s AS l WHERE CASE WHEN %[2]s
@@ -71,10 +77,10 @@ func (s *Store) CheckBlocked(ctx context.Context, name string) error {
 	return servererr.BlockFinder(s.findBlock).Check(ctx, name)
 }
 
-// findBlock is a [servererr.BlockFinder].
+// findBlock is a [servererr.BlockFinder]. It never writes, because the server may be a replica without read_only.
 func (s *Store) findBlock(ctx context.Context, name string) (*servererr.BlockedError, error) {
-	if blocked := s.findTableLock(ctx); blocked != nil {
-		return blocked, nil
+	if _, err := s.pairs(ctx, opBlocked, s.table.fill(awaitTablesSQL)); number(err) == lockTimeout || s.blocksCommits(ctx) {
+		return s.describeTableLock(ctx, "")
 	}
 	name, err := s.findLockedRow(ctx, name)
 	switch {
@@ -86,7 +92,7 @@ func (s *Store) findBlock(ctx context.Context, name string) (*servererr.BlockedE
 	// Every write locks its row for a moment, so wait for the row to see whether it stays locked.
 	_, err = s.pairs(ctx, opBlocked, fmt.Sprintf("SET @name = %s; SELECT name, 1 FROM %s WHERE name = @name FOR UPDATE", literal(name), s.table))
 	if number(err) == lockTimeout {
-		return s.explainAcquire(ctx, name)
+		return s.describeRowLock(ctx, name), nil
 	}
 	return nil, err
 }
@@ -96,6 +102,11 @@ func (s *Store) explainAcquire(ctx context.Context, name string) (*servererr.Blo
 	if blocked := s.findTableLock(ctx); blocked != nil {
 		return blocked, nil
 	}
+	return s.describeRowLock(ctx, name), nil
+}
+
+// describeRowLock lists the sessions that may have locked the row of a name.
+func (s *Store) describeRowLock(ctx context.Context, name string) *servererr.BlockedError {
 	var only string
 	if holders := s.holders(ctx); len(holders) > 0 {
 		only = "AND p.id IN (" + strings.Join(slices.Sorted(maps.Keys(holders)), ", ") + ")"
@@ -105,7 +116,7 @@ func (s *Store) explainAcquire(ctx context.Context, name string) (*servererr.Blo
 	if row, _ := s.findLockedRow(ctx, name); row != "" { // otherwise the blocker may be gone, and the list would blame other sessions
 		blocked.Sessions = sessions
 	}
-	return blocked, nil
+	return blocked
 }
 
 // findLockedRow returns name if its row is locked, and otherwise "". If name is "", it looks for any expired row that
@@ -171,11 +182,25 @@ func (s *Store) describeTableLock(ctx context.Context, _ string) (*servererr.Blo
 // this user.
 func (s *Store) holders(ctx context.Context) variables {
 	statement := schemaHoldersSQL
-	if plugins, _ := s.pairs(ctx, opBlocked, pluginSQL); plugins["METADATA_LOCK_INFO"] == "ACTIVE" {
+	if s.hasLockPlugin(ctx) {
 		statement = pluginHoldersSQL
 	}
 	found, _ := s.pairs(ctx, opBlocked, fmt.Sprintf(statement, literal(s.table.schema), literal(s.table.name), literal(s.table.tokens().name)))
 	return found
+}
+
+func (s *Store) hasLockPlugin(ctx context.Context) bool {
+	plugins, _ := s.pairs(ctx, opBlocked, pluginSQL)
+	return plugins["METADATA_LOCK_INFO"] == "ACTIVE"
+}
+
+// blocksCommits reports whether a backup is known to block all commits.
+func (s *Store) blocksCommits(ctx context.Context) bool {
+	if !s.hasLockPlugin(ctx) {
+		return false
+	}
+	blockers, _ := s.pairs(ctx, opBlocked, commitBlockersSQL)
+	return len(blockers) > 0
 }
 
 // sessions runs a statement that begins with sessionsSQL, and returns the sessions that this user is allowed to see.
