@@ -82,3 +82,37 @@ func TestReadingWorksOnAMySQLReplicaAndNeedsOnlySelect(t *testing.T) {
 		assert.Contains(t, said, "the server is read-only", command)
 	}
 }
+
+func TestCommandsThatOnlyReadCommitNothingOnAWritableReplica(t *testing.T) {
+	pace.Long(t)
+	t.Parallel()
+	primary := mysqltest.Start(t)
+	replica, database := primary.Replica(t, ""), primary.Database(t)
+	run := func(hosts, command string) int {
+		code, _, _ := inProcess(t, []string{"PATH=" + os.Getenv("PATH"), storeVar + "=" + mysqltest.URL(hosts, database)}, strings.Fields(command)...)
+		return code
+	}
+	ask := func(statement string) string {
+		result, err := replica.Ask(t.Context(), statement)
+		require.NoError(t, err)
+		return result
+	}
+	require.Zero(t, run(primary.Address(), "schema --apply"))
+	require.Zero(t, run(primary.Address(), "run nightly --min-hold 1h -- true"))
+	require.NoError(t, replica.CatchUp(t.Context(), primary))
+	ask("SET GLOBAL read_only = OFF")
+	transactions := "SELECT @@global.gtid_executed"
+	if mysqltest.MariaDB() {
+		transactions = "SELECT @@gtid_binlog_state"
+		ask("SET GLOBAL rpl_semi_sync_master_timeout = 1, GLOBAL rpl_semi_sync_master_enabled = ON")
+	}
+
+	before := ask(transactions)
+	require.Zero(t, run(replica.Address(), "list"))
+	for _, hosts := range []string{replica.Address(), primary.Address() + "," + replica.Address()} {
+		for _, command := range []string{"list", "show nightly", "show free", "history", "history nightly", "check nightly --within 1h", "doctor", "schema"} {
+			run(hosts, command)
+			require.Equal(t, before, ask(transactions), "%s on %s", command, hosts)
+		}
+	}
+}

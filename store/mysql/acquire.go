@@ -24,6 +24,7 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 	if err := c.Validate(); err != nil {
 		return store.Lease{}, err
 	}
+	s.hosts.AllowCommits()
 	if c.Predecessor != "" {
 		return s.pass(ctx, c)
 	}

@@ -32,7 +32,9 @@ const (
 // Diagnose implements [store.Diagnoser]. It checks the connection, encryption, the tables, the user's permissions, the
 // settings of the server, the time of a round trip, and each replica of [Config] with its clock. It needs only the
 // permissions that locks need.
-func (s *Store) Diagnose(ctx context.Context) []store.Finding { return s.server.Diagnose(ctx, s) }
+func (s *Store) Diagnose(ctx context.Context) []store.Finding {
+	return s.server.Diagnose(ctx, diagnosed{s})
+}
 
 // pairs runs a batch whose result has two columns, and returns that result as a map.
 func (s *Store) pairs(ctx context.Context, op, text string) (variables, error) {

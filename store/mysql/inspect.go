@@ -34,6 +34,7 @@ func (s *Store) NextInLine(ctx context.Context, names []string) (map[string]stor
 
 // Break implements [store.Inspector].
 func (s *Store) Break(ctx context.Context, name, owner string) (store.Lease, error) {
+	s.hosts.AllowCommits()
 	return inspect.Break(ctx, name, owner, func(ctx context.Context, c store.Claim) (store.Lease, error) {
 		build, broken := breakSQL, entry{name: c.Name, owner: c.Owner, other: store.BrokenOwner(owner)}
 		if store.IsFinished(owner) {

@@ -19,6 +19,11 @@ const ampleTTL = 20 * time.Second
 
 // Renew implements [store.Store]. It takes one round trip, and more if another session has locked a row.
 func (s *Store) Renew(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
+	s.hosts.AllowCommits()
+	return s.renew(ctx, claims)
+}
+
+func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
 	results, valid, err := store.ValidateBatch(claims, store.Claim.Validate)
 	if err != nil || len(valid) == 0 {
 		return results, err
@@ -90,6 +95,7 @@ func (s *Store) Release(ctx context.Context, claims []store.Claim) ([]store.Resu
 
 // beginRelease notes that a lease ends, and returns the entry for the statement that deletes it.
 func (s *Store) beginRelease(c store.Claim) entry {
+	s.hosts.AllowCommits()
 	s.watch.Forget(c)
 	s.pool.Released(c)
 	return releaseEntry(c)
@@ -111,6 +117,7 @@ func (s *Store) Finish(ctx context.Context, c store.Claim, hold time.Duration) (
 	if err := errors.Join(c.ValidateKey(), store.ValidateHold(hold)); err != nil {
 		return store.Lease{}, err
 	}
+	s.hosts.AllowCommits()
 	finish := entry{name: c.Name, owner: c.Owner, other: store.FinishedOwner(c.Owner), ttl: hold}
 	s.pool.Released(c)
 	r, err := s.finishes.do(ctx, finish)

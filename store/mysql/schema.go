@@ -114,6 +114,7 @@ UNION ALL SELECT CAST(CONCAT('the ', IF(index_name = 'PRIMARY', 'primary', 'uniq
 // If ctx has a deadline, EnsureSchema waits until then for a server that is unavailable, for example because it is still
 // starting. Without a deadline it makes one attempt. A wrong password is reported at once in both cases.
 func (s *Store) EnsureSchema(ctx context.Context) error {
+	s.hosts.AllowCommits()
 	return startup.Retry(ctx, s.server.EnsureSchema)
 }
 

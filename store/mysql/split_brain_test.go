@@ -36,6 +36,14 @@ func TestNodeOutsideItsCluster(t *testing.T) {
 	warning := finding(t, h.open(), "membership")
 	require.Contains(t, warning.Remedy, "rejoin")
 	require.False(t, warning.Problem)
+
+	h.ask("SET GLOBAL read_only = ON")
+	reader := h.openAt(h.url()+"&require-cluster=true&allow-replica=true", mysql.Config{})
+	_, err := reader.Get(t.Context(), "a retired node keeps working")
+	require.NoError(t, err)
+	h.ask("SET GLOBAL read_only = OFF")
+	_, err = reader.Acquire(t.Context(), claim("job"))
+	require.ErrorContains(t, err, "runs outside it", "the connection was accepted only because the node was read-only")
 }
 
 func TestOldPrimaryRestartsWritable(t *testing.T) {

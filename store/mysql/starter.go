@@ -35,6 +35,9 @@ func (s *Store) newStarter() call.Starter {
 		},
 	}
 	return share.NewStarter(s,
-		func(c *call.Acquisition) { sqlpool.Start(s.inserts.operation, c, entryOf(c.Claims[0]), acquire) },
+		func(c *call.Acquisition) {
+			s.hosts.AllowCommits()
+			sqlpool.Start(s.inserts.operation, c, entryOf(c.Claims[0]), acquire)
+		},
 		func(c *call.Batch) { sqlpool.Start(s.releases.operation, c, s.beginRelease(c.Claims[0]), release) })
 }

@@ -35,7 +35,7 @@ UNION ALL SELECT 'USAGE of the sequence of tokens' WHERE NOT has_sequence_privil
 // permissions that locks need.
 func (s *Store) Diagnose(ctx context.Context) []store.Finding {
 	s.pool.requirePrimary()
-	return s.server.Diagnose(ctx, s)
+	return s.server.Diagnose(ctx, diagnosed{s})
 }
 
 // quorum implements [server.Primary.Quorum].

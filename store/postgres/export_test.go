@@ -43,6 +43,13 @@ func LetStatementsEnd(s *Store) { s.pool.grace = time.Hour }
 // Connections returns how many connections the store's pool has or is opening.
 func Connections(s *Store) int { return int(s.pool.Stat().TotalConns()) }
 
+// AwaitScan waits until every host has responded to the running scan.
+func AwaitScan(s *Store) {
+	for s.pool.hosts.Scanning() {
+		time.Sleep(time.Millisecond)
+	}
+}
+
 // AwaitSweep waits until the running sweep has ended.
 func AwaitSweep(s *Store) { s.sweeper.Wait() }
 

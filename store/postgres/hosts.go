@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
 	"github.com/aaravsoft/leasehold/store/internal/server"
 )
@@ -201,13 +202,16 @@ func (p *pool) openForScan(ctx context.Context, c *pgconn.Config, dial hosts.Dia
 	return hosts.Session{
 		Node:   n,
 		Commit: func(ctx context.Context) error { return p.testCommit(ctx, conn) },
+		Read:   conn.Ping,
 		Close:  func() { _ = conn.Close(p.life) },
 	}, nil
 }
 
-// testCommitSQL commits a change for which the primary waits in the same way as for a grant.
+// testCommitSQL commits a change for which the primary waits in the same way as for a grant. It changes nothing
+// on a logical subscriber, which is a replica although it accepts writes.
 const testCommitSQL = `SELECT ` + durable + `;
-INSERT INTO %[1]s (name, owner, acquired, renewed, expires) VALUES ('%[2]s', 'probe', now(), now(), now());
+INSERT INTO %[1]s (name, owner, acquired, renewed, expires)
+	SELECT '%[2]s', 'probe', now(), now(), now() WHERE NOT EXISTS (SELECT FROM pg_subscription_rel);
 DELETE FROM %[1]s WHERE name = '%[2]s'`
 
 // testCommit implements [hosts.Session.Commit]. If the server refuses the statement for any reason, the test passes
@@ -226,4 +230,12 @@ func (p *pool) testCommit(ctx context.Context, conn *pgconn.PgConn) error {
 		return errLocalCommit
 	}
 	return nil
+}
+
+// diagnosed is a Store whose renewals allow no test commits. A diagnosis measures the latency by renewing a lease that
+// does not exist, and must change nothing.
+type diagnosed struct{ *Store }
+
+func (d diagnosed) Renew(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
+	return d.renew(ctx, claims)
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"regexp"
 	"slices"
@@ -13,42 +14,62 @@ import (
 	"github.com/aaravsoft/leasehold/store/internal/server"
 )
 
-// identitySQL lists the statements that identify a server. They are sent together, in place of the driver's own check of
-// transaction_read_only, so they cost no extra round trip.
-//
-// Any role may run them on a stock server. A managed server may refuse one, which also skips the rest, so the most
-// important ones come first.
-var identitySQL = []string{
-	`SHOW transaction_read_only`,
+// The facts that identify a server.
+const (
+	factReadOnly = iota
+	factStarted
+	factConfigured
+	factStandbyNames
+	factSystem
+	factTimeline
+	factFollowers
+	factCount
+)
+
+// identitySQL has the statement for each fact. They are sent together, in place of the driver's own check of
+// transaction_read_only, so they cost no extra round trip. Any role may run them on a stock server.
+var identitySQL = [factCount]string{
+	factReadOnly:   `SHOW transaction_read_only`,
+	factStarted:    `SELECT extract(epoch FROM pg_postmaster_start_time())`,
+	factConfigured: `SELECT extract(epoch FROM pg_conf_load_time())`,
 	// A grant turns synchronous_commit on, unless it is local.
-	`SELECT extract(epoch FROM pg_postmaster_start_time()),
-		CASE WHEN current_setting('synchronous_commit') <> 'local' THEN current_setting('synchronous_standby_names') END`,
-	`SELECT system_identifier FROM pg_control_system()`,
+	factStandbyNames: `SELECT CASE WHEN current_setting('synchronous_commit') <> 'local' THEN current_setting('synchronous_standby_names') END`,
+	factSystem:       `SELECT system_identifier FROM pg_control_system()`,
 	// pg_control_checkpoint would show the old timeline until the first checkpoint after a promotion.
-	`SELECT CASE WHEN NOT pg_is_in_recovery() THEN left(pg_walfile_name(pg_current_wal_lsn()), 8) END`,
-	`SELECT count(*) FROM pg_stat_replication`,
+	factTimeline:  `SELECT CASE WHEN NOT pg_is_in_recovery() THEN left(pg_walfile_name(pg_current_wal_lsn()), 8) END`,
+	factFollowers: `SELECT count(*) FROM pg_stat_replication`,
 }
 
-// identify asks a server for its place in its cluster. Facts that the server refuses to reveal stay zero.
+// identify asks a server for its place in its cluster. Facts that the server refuses to reveal stay zero. A refusal also
+// skips the statements that follow, so identify sends those again.
 func (p *pool) identify(ctx context.Context, conn *pgconn.PgConn) (server.Identity, error) {
-	statements := identitySQL[:len(identitySQL)-int(p.refusedFacts.Load())]
-	results, err := conn.Exec(ctx, strings.Join(statements, "; ")).ReadAll()
-	var values []string
-	succeeded := 0
-	for _, result := range results {
-		if result.Err == nil && len(result.Rows) == 1 {
-			succeeded++
-			values = append(values, column(result.Rows[0], func(value []byte) string { return string(value) })...)
+	var values [factCount]string
+	var wanted []int
+	for fact := range factCount {
+		if p.refusedFacts.Load()&(1<<fact) == 0 {
+			wanted = append(wanted, fact)
 		}
 	}
-	if err != nil && (succeeded == 0 || !refusesFact(err)) {
-		return server.Identity{}, err
+	for len(wanted) > 0 {
+		statements := column(wanted, func(fact int) string { return identitySQL[fact] })
+		results, err := conn.Exec(ctx, strings.Join(statements, "; ")).ReadAll()
+		for _, result := range results {
+			if result.Err == nil && len(result.Rows) == 1 && len(wanted) > 0 {
+				values[wanted[0]], wanted = string(result.Rows[0][0]), wanted[1:]
+			}
+		}
+		if err == nil {
+			break
+		}
+		if len(wanted) == 0 || wanted[0] == factReadOnly || !refusesFact(err) {
+			return server.Identity{}, err
+		}
+		if values[factReadOnly] != "on" { // the server logs each error, so do not ask again
+			p.refusedFacts.Or(1 << wanted[0])
+		}
+		wanted = wanted[1:]
 	}
-	id := parseIdentity(values)
-	if err != nil && id.Role == hosts.Primary { // the server logs each error, so do not ask again
-		p.refusedFacts.Store(int32(len(identitySQL) - succeeded)) //nolint:gosec // it is at most 4
-	}
-	return id, nil
+	return parseIdentity(values), nil
 }
 
 // refusesFact reports whether a server lacks a function or denies it to this role, as opposed to a transient failure.
@@ -59,20 +80,19 @@ func refusesFact(err error) bool {
 	})
 }
 
-// parseIdentity interprets the columns of identitySQL, as far as the server has returned them.
-func parseIdentity(values []string) (id server.Identity) {
-	var all [6]string
-	copy(all[:], values)
-	readOnly, started, standbyNames, system, walFile, followers := all[0], all[1], all[2], all[3], all[4], all[5]
-
-	id.Server, id.System, id.SyncStandbys = started, system, syncStandbys(standbyNames)
-	if readOnly == "on" {
+// parseIdentity interprets the results of identitySQL.
+func parseIdentity(values [factCount]string) (id server.Identity) {
+	// A server has no unique name. The time at which it read its configuration is the second choice, because a reload
+	// changes it.
+	id.Server = cmp.Or(values[factStarted], values[factConfigured])
+	id.System, id.SyncStandbys = values[factSystem], syncStandbys(values[factStandbyNames])
+	if values[factReadOnly] == "on" {
 		id.Role = hosts.Replica
 	}
-	if timeline, err := strconv.ParseUint(walFile, 16, 32); err == nil {
+	if timeline, err := strconv.ParseUint(values[factTimeline], 16, 32); err == nil {
 		id.Timeline = uint32(timeline)
 	}
-	if n, err := strconv.Atoi(followers); err == nil {
+	if n, err := strconv.Atoi(values[factFollowers]); err == nil {
 		id.Followers, id.CountsFollowers = n, true
 	}
 	switch {

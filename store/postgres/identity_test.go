@@ -18,10 +18,10 @@ func TestSyncStandbysUnderstandsEachFormOfTheSetting(t *testing.T) {
 }
 
 func TestIdentityHasTheFactsThatTheServerReveals(t *testing.T) {
-	columns := []string{"off", "1700000000.5", "ANY 2 (*)", "7312", "0000001A", "1"}
 	require.Equal(t, hosts.Node{
 		Server: "1700000000.5", Quorum: hosts.LacksQuorum, System: "7312", Timeline: 26, Followers: 1, CountsFollowers: true,
-	}, parseIdentity(columns).Node)
-	require.Equal(t, hosts.Node{Server: "1700000000.5", Quorum: hosts.NeedsQuorum}, parseIdentity(columns[:3]).Node)
-	require.Equal(t, hosts.Node{Role: hosts.Replica}, parseIdentity([]string{"on"}).Node)
+	}, parseIdentity([factCount]string{"off", "1700000000.5", "1700000000.4", "ANY 2 (*)", "7312", "0000001A", "1"}).Node)
+	require.Equal(t, hosts.Node{Server: "1700000000.4", Quorum: hosts.NeedsQuorum},
+		parseIdentity([factCount]string{factConfigured: "1700000000.4", factStandbyNames: "a"}).Node)
+	require.Equal(t, hosts.Node{Role: hosts.Replica}, parseIdentity([factCount]string{factReadOnly: "on"}).Node)
 }

@@ -35,6 +35,7 @@ func (s *Store) NextInLine(ctx context.Context, names []string) (map[string]stor
 // Break implements [store.Inspector].
 func (s *Store) Break(ctx context.Context, name, owner string) (store.Lease, error) {
 	s.pool.requirePrimary()
+	s.pool.hosts.AllowCommits()
 	return inspect.Break(ctx, name, owner, s.breakRow)
 }
 

@@ -92,6 +92,7 @@ func (s *Store) sendClaims(ctx context.Context, statement claimStatement, take f
 		after = append(after, &a.next, &a.again)
 	}
 	scan := a.scanner([]any{&a.state}, after...)
+	s.pool.hosts.AllowCommits()
 	c := request{op: "acquire", release: statement.release, other: !statement.release, planned: true, sql: statement.sql, compose: args}
 	err = s.pool.query(ctx, c, func(rows pgx.Rows) error {
 		err := scan(rows)

@@ -130,6 +130,7 @@ func (s *Store) EnsureSchema(ctx context.Context) error { return startup.Retry(c
 
 func (s *Store) ensureSchema(ctx context.Context) error {
 	s.pool.requirePrimary()
+	s.pool.hosts.AllowCommits()
 	if err := s.server.EnsureSchema(ctx); err != nil {
 		return err
 	}

@@ -41,8 +41,9 @@ func TestOldPrimaryReturnsAfterAPromotion(t *testing.T) {
 	asleep, holder := open(t, dsn, postgres.Config{}), open(t, dsn, postgres.Config{})
 	require.NoError(t, acquire(t, asleep))
 	// A grant starts a sweep in the background. If that ran after the promotion, this store would follow the failover,
-	// and would then rightly ignore the old primary.
+	// and would then rightly ignore the old primary. The same goes for a late response to the first scan.
 	postgres.AwaitSweep(asleep)
+	postgres.AwaitScan(asleep)
 
 	require.NoError(t, old.Stop())
 	require.NoError(t, next.Promote())
@@ -113,7 +114,7 @@ func TestPrimaryThatRefusesTheTestCommitIsStillOneSideOfASplitBrain(t *testing.T
 	renews(t, holder, held)
 }
 
-func TestStoreStaysWithItsSystem(t *testing.T) {
+func TestStoreLeavesItsSystemAtOnceOnlyIfItsHostIsReadOnly(t *testing.T) {
 	pace.Long(t)
 	t.Parallel()
 	first, unrelated := pgtest.Start(t), pgtest.Start(t)
@@ -126,7 +127,32 @@ func TestStoreStaysWithItsSystem(t *testing.T) {
 	require.NoError(t, unrelated.Up())
 	refuses(t, open(t, dsn, postgres.Config{}), "split brain")
 	require.NoError(t, first.Stop())
-	refuses(t, s, "this process has been using system")
+	refuses(t, s, "this process has been using system .* follows it in")
+
+	require.NoError(t, first.Up())
+	require.NoError(t, first.Set("default_transaction_read_only", "on"))
+	require.NoError(t, first.Stop()) // a restart makes sure that the setting is in effect
+	require.NoError(t, first.Up())
+	require.NoError(t, acquire(t, s))
+}
+
+func TestRefusedFunctionsDoNotHideASecondPrimary(t *testing.T) {
+	pace.Long(t)
+	t.Parallel()
+	a, b := pgtest.Start(t), pgtest.Start(t)
+	for _, server := range []*pgtest.Server{a, b} {
+		ready(t, server.DSN(), postgres.Config{})
+		exec(t, server.DSN(), "CREATE ROLE app LOGIN; GRANT USAGE ON SCHEMA leasehold TO app; GRANT ALL ON leasehold.leases, leasehold.leases_token TO app")
+	}
+	down := linkTo(t, b)
+	down.Refuse()
+	for _, function := range []string{"pg_postmaster_start_time", "pg_conf_load_time", "pg_control_system"} {
+		for _, server := range []*pgtest.Server{a, b} {
+			exec(t, server.DSN(), "REVOKE ALL ON FUNCTION "+function+" FROM PUBLIC")
+		}
+		refuses(t, open(t, as(withHosts(a.Address(), b.Address()), "app"), postgres.Config{}), "split brain: .*timeline 1, 0 followers")
+		require.NoError(t, acquire(t, open(t, as(withHosts(a.Address(), down.Address()), "app"), postgres.Config{})), function)
+	}
 }
 
 func TestServerMayRefuseToIdentifyItself(t *testing.T) {
@@ -134,7 +160,7 @@ func TestServerMayRefuseToIdentifyItself(t *testing.T) {
 	server := pgtest.Start(t)
 	ready(t, server.DSN(), postgres.Config{})
 	exec(t, server.DSN(), `CREATE ROLE app LOGIN; GRANT USAGE ON SCHEMA leasehold TO app;
-		GRANT ALL ON leasehold.leases, leasehold.leases_token TO app; REVOKE ALL ON FUNCTION pg_control_system FROM PUBLIC`)
+		GRANT ALL ON leasehold.leases, leasehold.leases_token TO app; REVOKE ALL ON FUNCTION pg_control_system, pg_postmaster_start_time FROM PUBLIC`)
 	for _, dsn := range []string{server.DSN(), withHosts(server.Address(), linkTo(t, server).Address())} {
 		s := open(t, as(dsn, "app"), postgres.Config{})
 		for range 2 {

@@ -34,7 +34,7 @@ const (
 	connected        // the host has accepted the connection, which the kernel also does for a frozen server
 	responding       // the host has sent something
 	described        // the host has reported its Node
-	committing       // the host has been asked for a test commit
+	committing       // the host has been asked for a test commit, or for a read in its place; see [situation.mayWrite]
 	committed
 	failed
 )
@@ -58,12 +58,13 @@ func (r report) isPending() bool {
 type situation struct {
 	reports []report // one for each host, in the order of the connection string
 	memory  memory
-	current int // the host that the store has used last, or noHost
+	current int  // the host that the store has used last, or noHost
+	inUse   Node // what that host reported when the store chose it
 
-	doubted  bool // a connection to the current host has failed or has shown a change, or there is no current host
-	overdue  bool // a call has been waiting for the current host for too long
-	careful  bool // an earlier scan has found a split brain, or has missed a primary that was slow
-	restored bool // see [memory.regressionIsFinal]
+	doubted bool // a connection to the current host has failed or has shown a change, or there is no current host
+	overdue bool // a call has been waiting for the current host for too long
+	careful bool // an earlier scan has found a split brain, or has missed a primary that was slow
+	waited  bool // the waiting period is over
 }
 
 // action is what a scan does next.
@@ -76,6 +77,7 @@ const (
 	keep                       // stay with the current host, which did not have to be asked
 	use                        // use the only host of the verdict
 	split                      // use no host, because the hosts of the verdict are independent primaries
+	postpone                   // use no host, because the only host of the verdict has to last the waiting period
 	noUsableHost               // no host is usable so far
 )
 
@@ -87,7 +89,7 @@ type verdict struct {
 
 // decide returns the next step of a scan. It is called again whenever a report or the time has changed.
 func (s *situation) decide() verdict {
-	askCurrent := s.doubted || !s.memory.node.mayCommit() // a host that could not commit may have recovered
+	askCurrent := s.doubted || !s.inUse.mayCommit() || !s.memory.waiting.IsZero() // the host may have recovered
 	if hosts := s.where(func(h int, r report) bool { return r.stage == unasked && (h != s.current || askCurrent) }); hosts != nil {
 		return verdict{describe, hosts}
 	}
@@ -110,13 +112,37 @@ func (s *situation) decide() verdict {
 	candidates = slices.DeleteFunc(candidates, func(h int) bool {
 		return s.reports[h].stage == committing && (!rivalry || s.reports[h].node.Quorum != NoQuorum)
 	})
-	if s.independent(candidates) {
+	if slices.ContainsFunc(candidates, s.isFamiliar) {
+		candidates = slices.DeleteFunc(candidates, s.givesWay)
+	}
+	switch host := s.favorite(candidates); {
+	case host == noHost:
+		return verdict{action: noUsableHost}
+	case s.independent(candidates):
 		return verdict{split, candidates}
-	}
-	if host := s.favorite(candidates); host != noHost && s.mayUse(host) {
+	case s.mayFollow(host):
 		return verdict{use, []int{host}}
+	default:
+		return verdict{postpone, []int{host}}
 	}
-	return verdict{action: noUsableHost}
+}
+
+// mayFollow reports whether the store may use the only primary now. On another system or an earlier timeline, that
+// primary may be the result of an upgrade or a restore, but also a stray server beside a primary that is restarting. The
+// store therefore waits, unless the host of its last primary shows that this primary grants no more locks.
+func (s *situation) mayFollow(host int) bool {
+	last := s.reports[s.memory.host]
+	upgraded := host == s.memory.host && last.node.IsForeign(s.memory.primary)
+	return s.isFamiliar(host) || upgraded || last.hasNode() && last.node.Role == Replica || s.waited
+}
+
+func (s *situation) isFamiliar(host int) bool { return s.memory.isFamiliar(s.reports[host].node) }
+
+// givesWay reports whether a host is ignored beside a familiar one, as a former primary is. A primary of another system is
+// not, because its own processes would ignore this store's primary in turn.
+func (s *situation) givesWay(host int) bool {
+	n := s.reports[host].node
+	return !s.isFamiliar(host) && (!n.IsForeign(s.memory.primary) || !n.mayCommit())
 }
 
 // favorite picks one of the members of a cluster: the current host, or else the first that keeps up with the others.
@@ -145,6 +171,8 @@ func (s *situation) decideWithoutCurrent(candidates []int) verdict {
 		// The current host is tested only after another host has committed. If the whole cluster has been standing still,
 		// an earlier test would have hung through no fault of the current host.
 		candidates = slices.DeleteFunc(candidates, func(h int) bool { return s.reports[h].stage != committed })
+	} else {
+		candidates = slices.DeleteFunc(candidates, s.givesWay)
 	}
 	switch {
 	case len(candidates) > 0:
@@ -161,7 +189,7 @@ func (s *situation) decideWithoutCurrent(candidates []int) verdict {
 // serve reads.
 func (s *situation) candidates() []int {
 	primaries := s.where(func(h int, r report) bool {
-		return r.hasNode() && r.node.mayCommit() && !s.isFormerPrimary(h) && !s.isOutvoted(h)
+		return r.hasNode() && r.node.mayCommit() && !s.isOutvoted(h)
 	})
 	// All processes prefer a majority to the other primaries, so they agree without knowing any history.
 	if majority := s.where(func(h int, r report) bool { return slices.Contains(primaries, h) && s.hasMajority(h) }); majority != nil {
@@ -172,16 +200,14 @@ func (s *situation) candidates() []int {
 	}
 	// A primary that lacks its quorum grants nothing, but it does report locks as lost if it lacks their rows. So once the store
 	// has used a primary that could commit, it accepts a primary without a quorum only on the same timeline.
-	stalled := s.where(func(h int, r report) bool {
-		known := s.memory.timeline == 0 || s.memory.timeline == r.node.Timeline
-		return r.hasNode() && r.node.Role == Primary && r.node.Quorum == LacksQuorum && known && s.mayUse(h)
+	stalled := s.where(func(_ int, r report) bool {
+		known := s.memory.primary.Timeline == 0 || s.memory.primary.Timeline == r.node.Timeline
+		return r.hasNode() && r.node.Role == Primary && r.node.Quorum == LacksQuorum && known
 	})
 	if stalled != nil {
 		return stalled
 	}
-	return s.where(func(h int, r report) bool {
-		return r.hasNode() && r.node.Role == Replica && r.node.Refusal == nil && s.mayUse(h)
-	})
+	return s.where(func(_ int, r report) bool { return r.hasNode() && r.node.Role == Replica && r.node.Refusal == nil })
 }
 
 // independent reports whether two of the hosts could grant the same lock.
@@ -209,6 +235,14 @@ func (s *situation) needingProof(candidates []int) []int {
 	})
 }
 
+// mayWrite reports whether the test of a host may commit. Otherwise it only reads, because a transaction on a replica can
+// stop its replication. A writable server without a quorum could be a replica, and so could either of two systems.
+func (s *situation) mayWrite(host int) bool {
+	n := s.reports[host].node
+	foreign := s.where(func(_ int, r report) bool { return r.node.Role == Primary && r.node.IsForeign(n) })
+	return n.Role == Primary && n.Quorum == NeedsQuorum && s.isFamiliar(host) && foreign == nil
+}
+
 // awaitsReport reports whether a pending host has not yet used up its [situation.patience].
 func (s *situation) awaitsReport(candidates []int) bool {
 	return s.where(func(h int, r report) bool { return r.isPending() && r.silence < s.patience(h, candidates) }) != nil
@@ -221,7 +255,8 @@ func (s *situation) awaitsReport(candidates []int) bool {
 func (s *situation) patience(host int, candidates []int) time.Duration {
 	stage := s.reports[host].stage
 	switch {
-	case stage != dialing && (s.careful || slices.ContainsFunc(candidates, s.looksStray)):
+	case candidates != nil && !slices.ContainsFunc(candidates, s.isFamiliar),
+		stage != dialing && (s.careful || slices.ContainsFunc(candidates, s.looksStray)):
 		return longPatience
 	case host == s.current && (s.overdue || s.doubted):
 		return overdueAfter // a call or a connection attempt has failed there already
@@ -240,7 +275,7 @@ func (s *situation) patience(host int, candidates []int) time.Duration {
 // or some of the standbys do not follow it. Missing followers are normal right after a promotion.
 func (s *situation) looksStray(host int) bool {
 	n := s.reports[host].node
-	promoted := 0 < s.memory.timeline && s.memory.timeline < n.Timeline
+	promoted := 0 < s.memory.primary.Timeline && s.memory.primary.Timeline < n.Timeline
 	return n.Members > 0 && !s.hasMajority(host) || n.Role == Primary && n.CountsFollowers && n.Followers < s.replicas() && !promoted
 }
 
@@ -248,37 +283,6 @@ func (s *situation) looksStray(host int) bool {
 func (s *situation) speaksForCluster(host int) bool {
 	n := s.reports[host].node
 	return s.hasMajority(host) || n.MultiPrimary && n.Members == 0
-}
-
-// isFormerPrimary reports whether a host is on a timeline that the store has left behind.
-func (s *situation) isFormerPrimary(host int) bool {
-	if !s.memory.isBehind(s.reports[host].node) {
-		return false
-	}
-	if host == s.current {
-		return !s.restored
-	}
-	return !s.hasReplacedCluster(host)
-}
-
-// mayUse reports whether a host belongs to the system that the store has been using, or to its successor.
-func (s *situation) mayUse(host int) bool {
-	return !s.reports[host].node.IsForeign(s.memory.node) || s.hasReplacedCluster(host)
-}
-
-// hasReplacedCluster reports whether the cluster that the store has been using was rebuilt around a host, for example by
-// pg_upgrade, or by undoing a promotion. The proof is that the store's current host now is that host or follows it, and
-// that no host reports another system or is an independent primary. A host that is merely down proves nothing.
-func (s *situation) hasReplacedCluster(host int) bool {
-	n := s.reports[host].node
-	contradicts := func(_ int, r report) bool {
-		return r.hasNode() && (r.node.System != n.System || r.node.Role != Replica && !r.node.SharesLocks(n, len(s.reports)))
-	}
-	if s.current == noHost || !s.reports[s.current].hasNode() || s.where(contradicts) != nil {
-		return false
-	}
-	// A replica of the same system may still be on the later timeline, unless it is known to follow this host.
-	return n.IsForeign(s.memory.node) || n.CountsFollowers && n.Followers >= s.replicas()
 }
 
 // isOutvoted reports whether a host belongs to a minority, while another member of its system reports a majority. That member

@@ -61,8 +61,8 @@ func newProcess(reports ...report) situation {
 func routine(n Node, reports ...report) situation {
 	s := newProcess(reports...)
 	n.Server = "0"
-	s.memory.remember(n)
-	s.current, s.doubted = 0, false
+	s.memory.remember(0, n)
+	s.current, s.inUse, s.doubted = 0, n, false
 	return s
 }
 
@@ -99,7 +99,10 @@ func TestNewProcessComparesAllHosts(t *testing.T) {
 	donor.Lagging = true
 	proxied := primary(1, NoQuorum, 0)
 	proxied.Server = "behind both proxies"
+	nameless := newProcess(is(proxied), is(proxied))
+	nameless.reports[0].node.Server, nameless.reports[1].node.Server = "", ""
 	check(t, map[string]example{
+		"two primaries hide who they are":     {nameless, do(split, 0, 1)},
 		"it asks all at once":                 {newProcess(report{}, report{}, report{}), do(describe, 0, 1, 2)},
 		"one primary needs no test commit":    {newProcess(is(standby), is(old), down), do(use, 1)},
 		"two hosts lead to one server":        {newProcess(is(proxied), is(proxied)), do(use, 0)},
@@ -151,24 +154,32 @@ func TestSlowHostIsNotMistakenForADeadOne(t *testing.T) {
 func TestRunningProcessRemembersItsCluster(t *testing.T) {
 	first, second, third := primary(1, NoQuorum, 0), primary(2, NoQuorum, 0), primary(3, LacksQuorum, 0)
 	other := inSystem("two", first)
-	restored := reconnecting(second, is(first), down)
-	restored.restored = true
+	waited := func(s situation) situation {
+		s.waited = true
+		return s
+	}
+	reading := reconnecting(second, down, is(first), is(readable))
+	reading.current, reading.inUse = 2, readable
 	check(t, map[string]example{
 		"it spares its own host":            {routine(first, report{}, is(standby), down), do(keep)},
 		"it notices a second primary":       {routine(first, report{}, is(second)), do(describe, 0)},
 		"and stops if that is not behind":   {routine(first, is(first), is(second)), do(split, 0, 1)},
 		"it ignores a former primary":       {routine(second, report{}, is(first)), do(keep)},
 		"it follows a promotion":            {reconnecting(first, down, is(second)), do(use, 1)},
-		"it does not go back":               {reconnecting(second, down, is(first)), do(noUsableHost)},
-		"not even if its host is a standby": {reconnecting(second, is(standby), is(first)), do(noUsableHost)},
-		"unless that follows the other":     {reconnecting(second, is(standby), is(primary(1, NoQuorum, 1))), do(use, 1)},
-		"its own host has gone back":        {reconnecting(second, is(first), down), do(noUsableHost)},
-		"and has stayed there":              {restored, do(use, 0)},
-		"it stays with its system":          {reconnecting(first, down, is(other)), do(noUsableHost)},
-		"also if its host is a standby":     {reconnecting(first, is(standby), is(other)), do(noUsableHost)},
+		"and ignores the former primary":    {reconnecting(second, is(second), is(first)), do(use, 0)},
+		"it does not go back at once":       {reconnecting(second, down, is(first)), do(postpone, 1)},
+		"but after the waiting period":      {waited(reconnecting(second, down, is(first))), do(use, 1)},
+		"or if its host is read-only":       {reconnecting(second, is(standby), is(first)), do(use, 1)},
+		"another replica proves nothing":    {reading, do(postpone, 1)},
+		"its host may only be slow":         {waited(reconnecting(second, silent(dialing, longPatience-1), is(first))), do(wait)},
+		"its own host has gone back":        {reconnecting(second, is(first), down), do(postpone, 0)},
+		"and has stayed there":              {waited(reconnecting(second, is(first), down)), do(use, 0)},
+		"another system has to wait too":    {reconnecting(first, down, is(other)), do(postpone, 1)},
+		"except after a blue/green switch":  {reconnecting(first, is(standby), is(other)), do(use, 1)},
 		"its host was upgraded":             {reconnecting(second, is(other), down), do(use, 0)},
-		"and now follows another":           {reconnecting(second, is(inSystem("two", standby)), is(other)), do(use, 1)},
-		"but a node of its system is left":  {reconnecting(second, is(other), is(standby)), do(noUsableHost)},
+		"and an old standby is left":        {reconnecting(second, is(other), is(standby)), do(use, 0)},
+		"waiting ends no split brain":       {waited(reconnecting(second, down, is(first), is(other))), do(split, 1, 2)},
+		"it reads from its own system":      {reconnecting(first, down, is(inSystem("two", readable)), is(readable)), do(use, 2)},
 		"a promotion that cannot commit":    {reconnecting(second, down, is(third)), do(noUsableHost)},
 		"its primary has lost the standbys": {reconnecting(second, is(primary(2, LacksQuorum, 0)), is(third)), do(use, 0)},
 	})
@@ -232,7 +243,7 @@ func violation(s situation, v verdict) string {
 		if !chosen.hasNode() || chosen.node.Refusal != nil {
 			return "it uses a host that is unusable"
 		}
-		if (chosen.node.IsForeign(s.memory.node) || s.memory.isBehind(chosen.node)) && !s.reports[0].hasNode() {
+		if !s.memory.isFamiliar(chosen.node) && !s.reports[0].hasNode() {
 			return "it leaves its system or its timeline while its own host is down"
 		}
 		for _, r := range s.reports {
@@ -240,7 +251,8 @@ func violation(s situation, v verdict) string {
 				return "it does not wait for a host that has only just been asked"
 			}
 			outvoted := chosen.node.HasMajority(3) && !r.node.HasMajority(3)
-			if provenToCommit(r) && !r.node.SharesLocks(chosen.node, 3) && !outvoted && !s.memory.isBehind(r.node) {
+			former := !r.node.IsForeign(s.memory.primary) && !s.memory.isFamiliar(r.node) && s.memory.isFamiliar(chosen.node)
+			if provenToCommit(r) && !r.node.SharesLocks(chosen.node, 3) && !outvoted && !former {
 				return "it uses a host although an independent one commits"
 			}
 		}
@@ -257,7 +269,7 @@ func TestEveryVerdictIsSafe(t *testing.T) {
 			require.Fail(t, rule, "%+v\n%+v", s, v)
 		}
 	})
-	for _, a := range []action{wait, commit, use, split, noUsableHost} {
+	for _, a := range []action{wait, commit, use, split, postpone, noUsableHost} {
 		require.Positive(t, seen[a], "action %d", a)
 	}
 }
@@ -275,6 +287,21 @@ func TestNewProcessesAgreeWhateverTheOrderOfTheirHosts(t *testing.T) {
 		}
 		if !agree {
 			require.Fail(t, "the verdicts differ", "%+v\n%+v\n%+v", s, v, w)
+		}
+	})
+}
+
+func TestOldProcessLocksWhereANewOneDoesAfterTheWaitingPeriod(t *testing.T) {
+	everySituation(func(s situation) {
+		if s.current == noHost || !s.doubted {
+			return
+		}
+		fresh := newProcess(s.reports...)
+		s.waited = true
+		if v := fresh.decide(); v.action == use && s.reports[v.hosts[0]].node.mayCommit() {
+			if w := s.decide(); w.action != use || !s.reports[w.hosts[0]].node.SharesLocks(s.reports[v.hosts[0]].node, 3) {
+				require.Fail(t, "the verdicts differ", "%+v\n%+v\n%+v", s, v, w)
+			}
 		}
 	})
 }

@@ -7,12 +7,11 @@
 //
 // A [List] therefore scans the hosts: it connects to all hosts at once, and each host describes itself as a [Node]. The
 // List then uses the only primary, or any node of the only cluster. If two primaries are independent of each other and
-// both can commit, it uses neither until one of them is gone. It also remembers the system and the timeline that it has
-// used, and refuses another system or an earlier timeline. The two exceptions are a cluster that was rebuilt (see
-// [situation.hasReplacedCluster]) and a restored backup (see [memory.regressionIsFinal]).
+// both can commit, it uses neither until one of them is gone. It also remembers the system and the timeline of its
+// primary, and may wait before it follows another system or an earlier timeline: see [situation.mayFollow].
 //
 // A scan runs before the first connection, after a failed connection attempt, when the chosen host has restarted or
-// changed its role, while a call is overdue, and once a minute while the store is in use.
+// changed its role, and while a call is overdue. A routine scan runs in the background, once a minute while the store is in use.
 //
 // # Example
 //

@@ -109,14 +109,12 @@ func (l *List) reason(s *situation, host int) reason {
 		return reason{readOnly, r.node.Refusal}
 	case r.node.Refusal != nil:
 		return reason{distrusted, r.node.Refusal}
-	case r.node.IsForeign(s.memory.node):
-		return reason{distrusted, s.memory.errForeign(r.node)}
-	case s.memory.isBehind(r.node):
-		return reason{distrusted, s.memory.errBehind(r.node)}
 	case s.isOutvoted(host):
 		return reason{distrusted, errMinority}
 	case r.node.Quorum == LacksQuorum:
 		return reason{distrusted, errNoStandby}
+	case !s.mayFollow(host):
+		return reason{distrusted, l.memory.errWaiting(r.node)}
 	}
 	return reason{distrusted, errHangs}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/limits"
@@ -27,9 +28,9 @@ type Dial = func(ctx context.Context, network, address string) (net.Conn, error)
 type Session struct {
 	Node Node
 
-	// Commit commits a change that leaves nothing behind. It must return when ctx is canceled. On a replica it only has to
-	// show that the server responds. It is never called for a Node with a Refusal.
-	Commit func(ctx context.Context) error
+	// Commit commits a change that leaves nothing behind, and Read only shows that the server responds. Both must return
+	// when ctx is canceled. They are never called for a Node with a Refusal.
+	Commit, Read func(ctx context.Context) error
 
 	Close func()
 }
@@ -49,6 +50,7 @@ type Config struct {
 // List chooses one of the hosts of a connection string. It is safe for concurrent use.
 type List struct {
 	config Config
+	writes atomic.Bool // see AllowCommits
 
 	ctx        context.Context // canceled by Close
 	cancel     context.CancelFunc
@@ -57,6 +59,7 @@ type List struct {
 	mu      sync.Mutex
 	memory  memory
 	current int       // the host that was chosen last, or noHost
+	inUse   Node      // what that host reported then
 	route   *Route    // the route to that host; nil while no host may be used
 	doubted bool      // see [situation.doubted]
 	split   bool      // a scan has found a split brain, and no host has been chosen since
@@ -88,12 +91,27 @@ func (l *List) Close() {
 	l.goroutines.Wait()
 }
 
-// Choose returns the host for a new connection, after a scan if one is due. The store must pass what that connection
+// Scanning reports whether a scan is still waiting for a host. Tests use it to let a store settle.
+func (l *List) Scanning() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.scan != nil
+}
+
+// AllowCommits lets scans make test commits. A store calls it before it writes, so that a program that only reads never
+// writes. It does nothing on a nil List.
+func (l *List) AllowCommits() {
+	if l != nil {
+		l.writes.Store(true)
+	}
+}
+
+// Choose returns the host for a new connection. It never waits for a routine scan. The store must pass what the connection
 // finds to [Route.Admit], and must call [List.Doubt] if the connection fails.
 func (l *List) Choose(ctx context.Context) (*Route, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.doubted && !l.scanIsDue() {
+	if !l.doubted && (l.inUse.mayCommit() || !l.scanIsDue()) {
 		return l.route, nil
 	}
 	return l.awaitScan(ctx)
@@ -147,22 +165,22 @@ func (l *List) Doubt() {
 // The methods below are called with mu held.
 
 func (l *List) scanIsDue() bool {
-	if !l.memory.node.mayCommit() {
+	if !l.inUse.mayCommit() {
 		return time.Since(l.scanned) >= scanStopgapEvery
 	}
 	return time.Since(l.scanned) >= scanEvery
 }
 
-// use makes a host the current one. It closes the connections to the previous host, if that was a different one.
+// use makes a host the current one. It closes the connections to the previous server, if that was a different one.
 func (l *List) use(host int, n Node) {
-	if host != l.current && l.route != nil {
+	if l.route != nil && (host != l.current || n.IsForeign(l.inUse)) {
 		l.leave(&movedError{from: l.config.Names[l.current], to: l.config.Names[host]})
 	}
 	if l.route == nil {
 		l.route = newRoute(l, host)
 	}
-	l.memory.remember(n)
-	l.current, l.doubted, l.split = host, false, false
+	l.memory.remember(host, n)
+	l.current, l.inUse, l.doubted, l.split = host, n, false, false
 	l.conclude(nil)
 }
 

@@ -59,6 +59,7 @@ func simulate(t *testing.T, servers []behavior, test func(*testing.T, *cluster))
 				return servererr.Meaning{}
 			},
 		})
+		c.AllowCommits()
 		defer func() {
 			c.Close()
 			require.Zero(t, c.open, "sessions are left open")
@@ -122,7 +123,11 @@ func (c *cluster) connect(ctx context.Context, host int, dial Dial) (Session, er
 	}
 	b.node.Server = c.config.Names[host]
 	c.count(&c.open, 1)
-	return Session{Node: b.node, Close: func() { c.count(&c.open, -1) }, Commit: func(ctx context.Context) error {
+	read := func(ctx context.Context) error {
+		_, err := c.await(ctx, host, func(b behavior) bool { return !b.frozen })
+		return err
+	}
+	return Session{Node: b.node, Read: read, Close: func() { c.count(&c.open, -1) }, Commit: func(ctx context.Context) error {
 		c.count(&c.commits[host], 1)
 		time.Sleep(b.roundTrip)
 		if b.locked {

@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 	"time"
@@ -9,95 +10,66 @@ import (
 	"github.com/aaravsoft/leasehold/internal/servererr"
 )
 
-// memory is what a store knows about the servers that it has used.
+// memory is what a store knows about the primary that has its locks.
 type memory struct {
-	node Node // the server that it used last
-
-	// timeline is that of the last primary that was able to commit. A primary without its standbys does not count, because
-	// it may be a standby that was promoted by mistake.
-	timeline uint32
-
-	// regressed is when the current host began to lead to a server that the store must not go back to, such as a former
-	// primary behind a proxy. It is zero if the host leads to an acceptable server.
-	regressed time.Time
+	// primary is the last one that was able to commit. A primary without its standbys does not count, because it may be a
+	// standby that was promoted by mistake.
+	primary Node
+	host    int       // where the store found it
+	waiting time.Time // when the waiting period began; zero if it is not running
 }
 
 // remember records that the store uses a node.
-func (m *memory) remember(n Node) {
-	if n.IsForeign(m.node) {
-		m.timeline = 0
-	}
+func (m *memory) remember(host int, n Node) {
 	if n.mayCommit() {
-		m.timeline = n.Timeline
-	}
-	m.node, m.regressed = n, time.Time{}
-}
-
-// isBehind reports whether a node is on an earlier timeline of the same system, as a former primary is.
-func (m *memory) isBehind(n Node) bool {
-	return !n.IsForeign(m.node) && 0 < n.Timeline && n.Timeline < m.timeline
-}
-
-// noteRegression records that the host in use leads to a server that the store must not go back to.
-func (m *memory) noteRegression() {
-	if m.regressed.IsZero() {
-		m.regressed = time.Now()
+		*m = memory{primary: n, host: host}
 	}
 }
 
-// regressionIsFinal reports whether the host has led to such a server for longer than any failover takes. The store then
-// accepts the server. A proxy that routes to the old primary by mistake looks the same as a backup that was restored on
-// purpose, and a process must be able to continue after a restore.
-func (m *memory) regressionIsFinal() bool {
-	return !m.regressed.IsZero() && time.Since(m.regressed) >= limits.MaxOutage
+// isFamiliar reports whether a node continues the remembered primary's history, as far as the store can tell.
+func (m *memory) isFamiliar(n Node) bool {
+	return !n.IsForeign(m.primary) && (n.Timeline == 0 || n.Timeline >= m.primary.Timeline)
 }
 
-func (m *memory) errBehind(n Node) error {
+// beginWaiting starts the waiting period, unless it is running.
+func (m *memory) beginWaiting() { m.waiting = cmp.Or(m.waiting, time.Now()) }
+
+// waitLeft returns the rest of the waiting period.
+func (m *memory) waitLeft() time.Duration {
+	return max(0, limits.WaitingPeriod()-time.Since(cmp.Or(m.waiting, time.Now())))
+}
+
+// errWaiting says why the store does not use a node yet, and for how long.
+func (m *memory) errWaiting(n Node) error {
+	why := fmt.Errorf("the server is on timeline %d, but this process has already used timeline %d", n.Timeline, m.primary.Timeline)
+	if n.IsForeign(m.primary) {
+		why = fmt.Errorf("the server belongs to system %s, but this process has been using system %s", n.System, m.primary.System)
+	}
 	return &servererr.AdviceError{
-		Err:    fmt.Errorf("the server is on timeline %d, but this process has already used timeline %d", n.Timeline, m.timeline),
-		Remedy: "if it is a former primary, stop it or make it a standby; if it is the right server, restart this process",
-	}
-}
-
-func (m *memory) errForeign(n Node) error {
-	return &servererr.AdviceError{
-		Err:    fmt.Errorf("the server belongs to system %s, but this process has been using system %s", n.System, m.node.System),
-		Remedy: "list only the nodes of one cluster in the connection string; if it is the right server, restart this process",
+		Err:    cmp.Or(n.Refusal, why),
+		Remedy: fmt.Sprintf("if it remains the only primary, this process follows it in %v; stop it if it is the wrong server", m.waitLeft().Round(time.Second)),
 	}
 }
 
 // Single checks the connections of a store whose connection string has one host. That host may be a proxy or a DNS name
 // that leads to different servers over time. The zero value is ready to use.
-//
-// There is no other host to compare with, so Single accepts what an operator may have done on purpose: another system, as
-// after a logical upgrade, and a server that has never been seen in its cluster, such as a retired node with an old
-// configuration.
 type Single struct {
 	mu     sync.Mutex
 	memory memory
-	member bool // the host has led to a working member of a cluster
 }
 
-// Admit returns an error if a new connection leads to an earlier timeline, or to a node that has left its cluster. After
-// [limits.MaxOutage] without a better connection, it accepts that node.
+// Admit applies [situation.mayFollow] to a new connection. It also waits before it accepts a node that has left its
+// cluster. A node that the store has never seen in a cluster may have been retired long ago, so it is accepted at once.
 func (s *Single) Admit(n Node) error {
-	if n.Role == Replica {
-		return nil // it grants nothing
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var err error
-	switch {
-	case n.Role == Outsider && s.member:
-		err = n.Refusal
-	case s.memory.isBehind(n):
-		err = s.memory.errBehind(n)
+	m := &s.memory
+	wentBack := n.Role == Primary && !m.isFamiliar(n) && !n.IsForeign(m.primary)
+	if wentBack || n.Role == Outsider && m.primary.Quorum == NeedsQuorum {
+		if m.beginWaiting(); m.waitLeft() > 0 {
+			return m.errWaiting(n)
+		}
 	}
-	if err != nil && !s.memory.regressionIsFinal() {
-		s.memory.noteRegression()
-		return err
-	}
-	s.memory.remember(n)
-	s.member = n.Role == Primary && n.Quorum == NeedsQuorum
+	m.remember(0, n)
 	return nil
 }

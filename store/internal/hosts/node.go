@@ -80,7 +80,7 @@ func (n Node) HasMajority(hosts int) bool { return 2*n.Members > hosts }
 // SharesLocks reports whether a lock that is granted on one of two primaries also holds on the other.
 func (n Node) SharesLocks(other Node, hosts int) bool {
 	switch {
-	case n.Server == other.Server:
+	case n.Server == other.Server && n.Server != "":
 		return true
 	case !n.MultiPrimary || !other.MultiPrimary || n.System != other.System:
 		return false

@@ -39,7 +39,7 @@ func (r *Route) Admit(n Node) error {
 		return n.Refusal
 	}
 	restarted := 0 < n.Uptime && n.Uptime < time.Since(l.scanned)
-	if restarted || !isEquivalent(n, l.memory.node, len(l.config.Names)) {
+	if restarted || !isEquivalent(n, l.inUse, len(l.config.Names)) {
 		l.doubted = true
 		return errChanged
 	}
@@ -49,7 +49,7 @@ func (r *Route) Admit(n Node) error {
 // isEquivalent reports whether a scan would treat two nodes alike. The replicas behind a load balancer are all equivalent.
 func isEquivalent(a, b Node, hosts int) bool {
 	return a.Role == b.Role && a.System == b.System && a.Timeline == b.Timeline && a.HasMajority(hosts) == b.HasMajority(hosts) &&
-		(a.Role == Replica || a.SharesLocks(b, hosts))
+		(a.Role == Replica || a.Server == b.Server || a.SharesLocks(b, hosts))
 }
 
 // OnLeave is like [context.AfterFunc], but the function runs when the store leaves the host. A store uses it to close

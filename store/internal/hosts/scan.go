@@ -31,7 +31,8 @@ type scan struct {
 // probe is the examination of one host.
 type probe struct {
 	report
-	commit chan bool // receives once per connection: true for a test commit, false to disconnect
+	test   chan bool // receives once per connection: true for a test, false to disconnect
+	writes bool      // the test may commit; set before test receives
 }
 
 // startScan starts a scan, or wakes the one that is running. It is called with mu held.
@@ -107,11 +108,12 @@ func (s *scan) idle(pending bool) bool {
 func (s *scan) isOverdue() bool { return s.list.route != nil && s.list.route.overdue > 0 }
 
 // foundLatePrimary reports whether a host that was too slow for the last round has turned out to be a primary that is
-// independent of the chosen host.
+// independent of the chosen host, or one for which the store is waiting.
 func (s *scan) foundLatePrimary() bool {
 	l := s.list
 	for _, p := range s.probes {
-		if p != nil && p.hasNode() && !p.isPending() && p.node.Role == Primary && !p.node.SharesLocks(l.memory.node, len(s.probes)) {
+		if p != nil && p.hasNode() && !p.isPending() && p.node.Role == Primary &&
+			(!p.node.SharesLocks(l.inUse, len(s.probes)) || !l.memory.waiting.IsZero() && l.memory.isFamiliar(p.node)) {
 			return !s.isOverdue() // while a call is overdue, a new primary is expected: it is the result of the failover
 		}
 	}
@@ -121,8 +123,8 @@ func (s *scan) foundLatePrimary() bool {
 func (s *scan) situation() *situation {
 	l := s.list
 	now := &situation{
-		reports: make([]report, len(s.probes)), memory: l.memory, current: l.current,
-		doubted: l.doubted, overdue: s.isOverdue(), careful: s.careful || l.split, restored: l.memory.regressionIsFinal(),
+		reports: make([]report, len(s.probes)), memory: l.memory, current: l.current, inUse: l.inUse,
+		doubted: l.doubted, overdue: s.isOverdue(), careful: s.careful || l.split, waited: l.memory.waitLeft() == 0,
 	}
 	for host, p := range s.probes {
 		if p != nil {
@@ -139,15 +141,15 @@ func (s *scan) act(now *situation) {
 	case wait:
 	case describe:
 		for _, host := range v.hosts {
-			p := &probe{report: report{stage: dialing}, commit: make(chan bool, 1)}
+			p := &probe{report: report{stage: dialing}, test: make(chan bool, 1)}
 			s.probes[host] = p
 			l.goroutines.Go(func() { s.examine(host, p) })
 		}
 	case commit:
 		for _, host := range v.hosts {
 			p := s.probes[host]
-			p.stage, p.silence = committing, 0
-			p.commit <- true
+			p.stage, p.silence, p.writes = committing, 0, l.writes.Load() && now.mayWrite(host)
+			p.test <- true
 		}
 	case keep:
 		l.conclude(nil)
@@ -157,9 +159,13 @@ func (s *scan) act(now *situation) {
 		s.endRound()
 	case split:
 		err := l.errSplitBrain(now, v.hosts)
-		l.split = true
+		l.split, l.memory.waiting = true, time.Time{}
 		l.leave(err)
 		l.conclude(err)
+		s.endRound()
+	case postpone:
+		l.memory.beginWaiting()
+		l.conclude(s.leaveIfChanged(now))
 		s.endRound()
 	case noUsableHost:
 		s.actWithoutHost(now)
@@ -174,22 +180,23 @@ func (s *scan) actWithoutHost(now *situation) {
 	if pending && s.age < overdueAfter {
 		return
 	}
-	reasons := l.reasons(now)
-	err := joinReasons(reasons)
-	if l.current != noHost && now.reports[l.current].hasNode() {
-		n := now.reports[l.current].node
-		if l.memory.isBehind(n) {
-			l.memory.noteRegression()
-		}
-		if n.Refusal != nil || l.memory.isBehind(n) || n.IsForeign(l.memory.node) {
-			l.leave(err)
-		}
-	}
+	err := s.leaveIfChanged(now)
 	// The calls of Choose keep waiting for a pending host, which may be a primary that is slow.
-	if !pending || !l.doubted || reasons[0].relevance == misconfigured && !now.awaitsReport(nil) {
+	if !pending || !l.doubted || l.reasons(now)[0].relevance == misconfigured && !now.awaitsReport(nil) {
 		l.conclude(err)
 	}
 	s.endRound()
+}
+
+// leaveIfChanged closes the connections to the current host if that has turned into a server that the store must not use.
+// It returns why no host is usable.
+func (s *scan) leaveIfChanged(now *situation) error {
+	l := s.list
+	err := joinReasons(l.reasons(now))
+	if l.current != noHost && (now.reports[l.current].node.Refusal != nil || !now.isFamiliar(l.current)) {
+		l.leave(err)
+	}
+	return err
 }
 
 func (s *scan) endRound() {
@@ -204,7 +211,7 @@ func (s *scan) dropFinished() {
 			continue
 		}
 		if p.stage == described {
-			p.commit <- false
+			p.test <- false
 		}
 		s.probes[host] = nil
 	}
@@ -245,7 +252,7 @@ func (s *scan) ask(host int, p *probe) error {
 	r := report{stage: described, node: session.Node, took: time.Since(began)}
 	s.record(p, r)
 	select {
-	case wanted := <-p.commit:
+	case wanted := <-p.test:
 		if !wanted {
 			return nil
 		}
@@ -254,7 +261,11 @@ func (s *scan) ask(host int, p *probe) error {
 	}
 	ctx, cancel = context.WithTimeout(l.ctx, limits.Silence)
 	defer cancel()
-	if err := session.Commit(ctx); err != nil {
+	test := session.Read
+	if p.writes {
+		test = session.Commit
+	}
+	if err := test(ctx); err != nil {
 		return err
 	}
 	r.stage = committed
