@@ -1,6 +1,6 @@
-// Package lease provides a lock that you renew yourself. Each method makes one call to the store and returns its
-// result. There are no timers, no background renewals, and no goroutines that outlive a call, unless the database
-// driver hangs.
+// Package lease provides a lock that you renew yourself. Each method makes one call to the store, waits for its replicas
+// if it has any, and returns the result. There are no background timers or renewals, and no goroutines that outlive a
+// call, unless the database driver hangs.
 //
 // Most programs should use package mutex instead, which renews its locks and cancels a context before a lock can be
 // lost. Use this package if your code already has a renewal loop, or if you are porting it from the .NET package
@@ -71,12 +71,21 @@
 // of one kind are hanging like that, a new call waits until one of them returns, or until a backoff has passed that
 // grows from 5 s to a minute.
 //
+// # Replicas
+//
+// If the store is configured with Replicas, a grant or a renewal counts only when every replica shows it, so the lease
+// survives any failover during its trust window. A wrapper around such a store must be a [store.Unwrapper].
+//
+// TryAcquire and TryRenew then wait for as long as package mutex does by default, which is 15.3 s for a TTL of 30 s. If
+// a replica is still behind, the error matches ErrUnavailable and mutex.ErrNotConfirmed. To give up sooner, as
+// ReplicaConfirmationTimeout does in the .NET package, pass a context with a deadline.
+//
+// An unconfirmed renewal leaves the trust window as it was. An unconfirmed grant is released, which can take one more
+// second, even after the context is canceled. If that release fails, the error also matches ErrUnclear.
+//
 // # Limits
 //
 // This package does not interrupt your work. Work that outlasts the trust window can overlap with the work of the next
 // holder. Checking Remaining is not enough to rule that out, because the process could be frozen right after the check.
 // If an overlap would do harm, send [Lease.Token] with each write, and let the resource reject smaller tokens.
-//
-// Replicas are not checked. If the database fails over to a node that lacks the row, there can be two holders until the
-// trust window ends.
 package lease

@@ -15,6 +15,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/internal/link"
+	"github.com/aaravsoft/leasehold/internal/replicas"
 	"github.com/aaravsoft/leasehold/internal/tenure"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -23,14 +24,15 @@ import (
 // time, and the other methods never block. Goroutines that share a Lease hold the lease together, so they need a mutex
 // if they must also exclude each other.
 type Lease struct {
-	calls   *call.Calls
-	clock   *clock.Clock
-	claim   store.Claim  // its Owner is the one given to New, without a nonce
-	exact   bool         // set by WithExactOwner
-	fencer  store.Fencer // nil if the store cannot fence transactions
-	dialect link.Dialect
-	turn    *semaphore.Weighted // held while a Try method is running
-	guard   *guard.Control      // the guard from the last KeepAlive, or nil; protected by turn
+	calls    *call.Calls
+	clock    *clock.Clock
+	claim    store.Claim  // its Owner is the one given to New, without a nonce
+	exact    bool         // set by WithExactOwner
+	fencer   store.Fencer // nil if the store cannot fence transactions
+	dialect  link.Dialect
+	replicas *replicas.Follower  // nil if the store has no replicas
+	turn     *semaphore.Weighted // held while a Try method is running
+	guard    *guard.Control      // the guard from the last KeepAlive, or nil; protected by turn
 
 	mu      sync.Mutex     // protects the fields below; never held during a call to the store
 	tenure  *tenure.Tenure // the current owner ID, and what it may have written
@@ -58,7 +60,8 @@ func WithMetadata(note string) Option {
 // process, would renew each other's row, both believe that they hold the lease, and release it under each other's work.
 // The host name and process ID are not unique enough, because they are often the same in all containers. In addition, a
 // release that has timed out can be applied after this Lease has acquired the lease again, and then deletes the new
-// row.
+// row. If the store has replicas, always use the same TTL for an owner, because a lagging replica that shows a longer
+// lease from an earlier hold would count as a confirmation.
 //
 // Do not use this option to continue a lease in another process, because TryAcquire also succeeds if somebody else has
 // held the lease in between. Use Client.Detach in package mutex for that.
@@ -95,6 +98,7 @@ func newLease(clk *clock.Clock, st store.Store, name, owner string, ttl time.Dur
 		return nil, err
 	}
 	l.calls = call.New(st)
+	l.replicas = replicas.New(st, clk)
 	l.fencer, _ = store.As[store.Fencer](st)
 	l.dialect = link.DialectOf(st)
 	l.tenure = l.newTenure()

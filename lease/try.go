@@ -11,7 +11,8 @@ import (
 )
 
 // TryAcquire makes one attempt to acquire the lease. It returns nil if the lease is now held, and a [*store.HeldError]
-// if another owner holds it.
+// if another owner holds it. If the store has replicas, TryAcquire waits until all of them show the grant. If they do
+// not, it releases the grant and fails.
 //
 // If this Lease already holds the lease, TryAcquire does the same as [Lease.TryRenew]. In particular, it returns
 // ErrLost once if the lease was lost, because your work under the old lease must stop before a new hold can begin.
@@ -43,7 +44,7 @@ func (l *Lease) TryAcquire(ctx context.Context) error {
 	return l.acquire(ctx, t)
 }
 
-// acquire sends one Acquire, and starts the trust window if it is granted in time.
+// acquire sends one Acquire, and starts the trust window if it is granted and confirmed in time.
 func (l *Lease) acquire(ctx context.Context, t *tenure.Tenure) error {
 	a := t.Acquire(ctx, false, 0)
 	if errors.Is(a.Err, store.ErrHeld) {
@@ -51,6 +52,9 @@ func (l *Lease) acquire(ctx context.Context, t *tenure.Tenure) error {
 	}
 	if a.Kind != tenure.Granted {
 		return a.Err
+	}
+	if err := l.confirm(ctx, t, a.Sent, a.Lease.Expires, 0); err != nil {
+		return releaseUnconfirmed(ctx, t, err)
 	}
 	trust := clock.Trust{Confirmed: a.Sent, Span: l.trustWindow()}
 	if left := trust.Left(l.clock.Now()); left <= 0 {
@@ -65,7 +69,7 @@ func (l *Lease) acquire(ctx context.Context, t *tenure.Tenure) error {
 }
 
 // TryRenew extends the lease to one TTL from now. It returns nil if the lease has been held without a gap since it was
-// acquired.
+// acquired. If the store has replicas, TryRenew waits until all of them show the renewal.
 //
 // [store.ErrLost] is final: stop your work immediately, and then call [Lease.TryRelease]. Any other error says nothing
 // about the lease, so you can retry while [Lease.Remaining] is positive.
@@ -85,21 +89,33 @@ func (l *Lease) TryRenew(ctx context.Context) error {
 
 func (l *Lease) renew(ctx context.Context, t *tenure.Tenure) error {
 	sent := l.clock.Now() // The trust window starts before the request is sent.
-	if l.Remaining() == 0 {
+	left := l.Remaining()
+	if left == 0 {
 		return l.lossOr(nil)
 	}
 	results, err := l.calls.Renew(ctx, l.timeout(), []store.Claim{t.Claim()}, func(results []store.Result, err error) {
-		_ = l.renewed(t, sent, results, err) // A response that arrives after the timeout still counts.
+		// A response that arrives after the timeout still counts, except for a success that needs a confirmation.
+		if row, err := soleResult(results, err); err != nil || l.replicas == nil {
+			_ = l.renewed(t, sent, row, err)
+		}
 	})
-	return l.lossOr(l.renewed(t, sent, results, err))
+	row, err := soleResult(results, err)
+	if err == nil {
+		err = l.confirm(ctx, t, sent, row.Expires, left)
+	}
+	return l.lossOr(l.renewed(t, sent, row, err))
 }
 
-// renewed applies the response to a Renew, and returns its error.
-func (l *Lease) renewed(t *tenure.Tenure, sent clock.Instant, results []store.Result, err error) error {
-	var row store.Lease
-	if err == nil {
-		row, err = results[0].Lease, results[0].Err
+// soleResult returns the outcome of a batch with one claim.
+func soleResult(results []store.Result, err error) (store.Lease, error) {
+	if err != nil {
+		return store.Lease{}, err
 	}
+	return results[0].Lease, results[0].Err
+}
+
+// renewed applies the outcome of a renewal, and returns its error.
+func (l *Lease) renewed(t *tenure.Tenure, sent clock.Instant, row store.Lease, err error) error {
 	now := l.clock.Now()
 	l.noticeExpiry(now) // A success must not revive a lease whose trust window has already ended.
 	l.mu.Lock()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/limits"
+	"github.com/aaravsoft/leasehold/internal/replicas"
 )
 
 // timing holds the durations for one lock, which follow from [Config] and [WithTTL].
@@ -22,9 +23,8 @@ func (t timing) trust() time.Duration { return t.ttl - t.margin }
 // attempt returns the timeout for one call to the store. Three attempts fit into the trust window.
 func (t timing) attempt() time.Duration { return limits.Call(t.trust()) }
 
-// maxConfirm returns the upper limit for confirm. A grant is not renewed while it waits for the replicas, so this limit
-// leaves a new guard enough of its trust window to reach the first renewal.
-func (t timing) maxConfirm() time.Duration { return (t.trust() - t.renew) * 9 / 10 }
+// maxConfirm returns the upper limit for confirm.
+func (t timing) maxConfirm() time.Duration { return replicas.MaxWait(t.trust(), t.renew) }
 
 // timing returns the durations for a TTL. Configured durations keep their ratio to Config.TTL.
 func (cfg Config) timing(ttl time.Duration) timing {
