@@ -2,6 +2,7 @@ package call
 
 import (
 	"context"
+	"reflect"
 
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -37,7 +38,20 @@ func (a *Async) offer() *Async { return a }
 // field, but must still see every call. So the field counts only for the store that it was made for.
 func HasStarter(st store.Store) bool {
 	s, ok := st.(offerer)
-	return ok && s.offer().owner == st
+	return ok && declaresAsync(st) && s.offer().owner == st
+}
+
+// declaresAsync reports whether the field is in the struct of st itself. An inherited field must not be read, because a
+// test stub may embed a nil pointer to a store.
+func declaresAsync(st store.Store) bool {
+	if v := reflect.Indirect(reflect.ValueOf(st)); v.Kind() == reflect.Struct {
+		for field := range v.Type().Fields() {
+			if field.Type == reflect.TypeFor[Async]() {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // StarterOf returns the starter of st. For a store that has none, it returns one that calls the store's methods on a new

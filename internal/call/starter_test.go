@@ -64,8 +64,10 @@ func (refusing) Acquire(context.Context, store.Claim) (store.Lease, error) {
 }
 
 func TestWrapperDoesNotInheritTheStarter(t *testing.T) {
-	_, err := call.New(refusing{newCollecting()}).Acquire(t.Context(), limit, claim, nil)
-	require.ErrorIs(t, err, store.ErrHeld)
+	for _, wrapper := range []store.Store{refusing{newCollecting()}, &refusing{newCollecting()}, refusing{nil}, &refusing{nil}} {
+		_, err := call.New(wrapper).Acquire(t.Context(), limit, claim, nil)
+		require.ErrorIs(t, err, store.ErrHeld)
+	}
 }
 
 func TestStarterThatRespondsLate(t *testing.T) {
