@@ -125,6 +125,10 @@ func newClient(st store.Store, cfg Config, read func() clock.Instant) (*Client, 
 	if a, ok := store.As[store.Adviser](st); ok && a.Advice() != "" {
 		c.events.warn("store configuration warning", "advice", a.Advice())
 	}
+	if wrapper := replicas.HiddenBy(st); wrapper != nil {
+		c.events.warn("store configuration warning", "advice", fmt.Sprintf("Replicas has no effect, so a lock can have two holders "+
+			"after a failover: the wrapper %T hides the store's replicas; add the method Unwrap() store.Store to it", wrapper))
+	}
 	c.warnIfRoundedUp("Renew", cfg.Renew, minRenew)
 	c.warnIfRoundedUp("Drain", cfg.Drain, minDuration)
 	c.warnIfRoundedUp("ConfirmTimeout", cfg.ConfirmTimeout, minDuration)

@@ -100,7 +100,12 @@ type Adviser interface {
 	Advice() string
 }
 
-// Unwrapper is implemented by stores that wrap another one.
+// Unwrapper is implemented by stores that wrap another one. Every wrapper should implement it, because a client finds
+// the optional interfaces of the inner store through Unwrap. In particular, a wrapper that is neither an Unwrapper nor
+// a [Confirmer] turns off the check of the replicas, so a lock can have two holders after a failover.
+//
+// Calls of those interfaces bypass the wrapper. A wrapper that changes the names of locks must therefore implement
+// them itself, instead of Unwrap.
 type Unwrapper interface{ Unwrap() Store }
 
 // As returns the outermost store in st's chain of wrappers that implements T.
