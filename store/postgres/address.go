@@ -130,11 +130,16 @@ func (a *address) readKeywords() error {
 	return dialect.CheckSeparators(unquoted, dsn.Blank)
 }
 
-// emptyDatabase reports whether the connection string has a place for a database name, in the form of a trailing slash
-// or a parameter. If the name is empty nevertheless, the likely cause is an unset shell variable.
+// emptyDatabase reports whether the connection string has a place for a database name, in the form of a trailing slash,
+// a parameter or a service. If the name is empty nevertheless, the likely cause is an unset variable in a shell or a
+// template. The driver does not tell an empty dbname in a service file from a missing one, so both count.
 func (a *address) emptyDatabase() bool {
-	return a.endsInSlash || slices.ContainsFunc(a.params, func(p dsn.Param) bool { return p.Key == "dbname" || p.Key == "database" })
+	return a.endsInSlash || a.usesService() ||
+		slices.ContainsFunc(a.params, func(p dsn.Param) bool { return p.Key == "dbname" || p.Key == "database" })
 }
+
+// usesService reports whether the driver reads further parameters from a service file.
+func (a *address) usesService() bool { return a.param("service")+os.Getenv("PGSERVICE") != "" }
 
 // param returns the value of a parameter, or "".
 func (a *address) param(key string) string {

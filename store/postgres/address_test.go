@@ -239,3 +239,22 @@ func FuzzPasswordIsNeverShown(f *testing.F) {
 		}
 	})
 }
+
+func TestEmptyDatabaseInAServiceFile(t *testing.T) {
+	ownEnvironment(t)
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.WriteFile("services", []byte("[empty]\r\ndbname=\r\n[named]\r\ndbname=app\r\n"), 0o600))
+	t.Setenv("PGSERVICEFILE", "services")
+	warns := func(text string) bool {
+		s, err := Open(text, Config{})
+		require.NoError(t, err)
+		defer s.Close()
+		return strings.Contains(s.Advice(), "database name is empty")
+	}
+	assert.True(t, warns("postgres://db?service=empty"))
+	assert.False(t, warns("postgres://db?service=named"))
+	assert.False(t, warns("postgres://db/app?service=empty"))
+	assert.False(t, warns("host=db"))
+	t.Setenv("PGSERVICE", "empty")
+	assert.True(t, warns("host=db"))
+}

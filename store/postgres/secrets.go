@@ -103,7 +103,7 @@ func (a *address) authorityFile() string {
 	if file, found := (dsn.URL{Params: a.params}).Param("sslrootcert"); found {
 		return file
 	}
-	if a.param("service")+os.Getenv("PGSERVICE") != "" {
+	if a.usesService() {
 		return "" // the service may name another one
 	}
 	return os.Getenv("PGSSLROOTCERT")
