@@ -49,8 +49,14 @@ func (e *Editor) extend(r *http.Request, handle mutex.Handle) error {
 	return e.Locks.Extend(r.Context(), handle)
 }
 
+// release frees the lock when the page closes. A closed page neither waits for the response nor retries, so the call
+// outlives its request. It uses Adopt, which waits for a save that is still running, whereas Release would return ErrHeld.
 func (e *Editor) release(r *http.Request, handle mutex.Handle) error {
-	return e.Locks.Release(r.Context(), handle)
+	guard, err := e.Locks.Adopt(context.WithoutCancel(r.Context()), handle, mutex.WithWait(time.Minute))
+	if err != nil {
+		return err
+	}
+	return guard.Unlock()
 }
 
 // save writes the document under a guard, and leaves the lock with the user.
