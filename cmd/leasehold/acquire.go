@@ -16,6 +16,9 @@ import (
 const acquireLong = `Acquire the lock NAME, print a handle for it, and exit. The lock stays held
 without a process, until "leasehold release" frees it or TIME has passed.
 
+If the work fits into one command or script, use "leasehold run" instead. It
+needs no cleanup, and its lock is free within 30s if the machine dies.
+
 With the handle, any machine that uses the same table can run a command under
 the lock ("leasehold run --handle"), extend the lock, or release it. TIME starts
 again after each such run and each extension, so it only has to cover the
@@ -28,9 +31,18 @@ acquire waits like run. The exit code is 75 if the lock is held (--try, --wait),
 69 if the database is unavailable, and 78 if its configuration must be fixed.
 Only a successful acquire prints a handle.`
 
-const acquireExample = `  handle=$(leasehold acquire deploy --for 1h --metadata "by $USER") || exit
-  trap 'leasehold release "$handle"' EXIT
-  leasehold run --handle "$handle" -- ./migrate.sh || exit
+const acquireExample = `  #!/bin/sh
+  set -e
+  handle=
+  cleanup() {
+    trap '' HUP INT  # A second Ctrl+C must not interrupt the release.
+    [ -z "$handle" ] || leasehold release "$handle" --wait 1m
+  }
+  trap cleanup EXIT
+  trap 'exit 1' HUP INT TERM  # Otherwise dash skips the EXIT trap.
+
+  handle=$(leasehold acquire deploy --for 1h --wait 30m)
+  leasehold run --handle "$handle" -- ./migrate.sh
   leasehold run --handle "$handle" -- ./rollout.sh`
 
 // handleJSON is the output of acquire and extend with --json.
@@ -63,6 +75,7 @@ func (a *app) newAcquire() *cobra.Command {
 				return checkSlots(o.Slots)
 			}
 			o.Name, o.Wait, o.heldCode = args[0], flags.wait, flags.heldCode
+			o.Instance = person() // This process is about to exit, so its ID would tell a blocked colleague nothing.
 			if err := o.check(); err != nil {
 				return err
 			}

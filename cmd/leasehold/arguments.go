@@ -2,6 +2,7 @@ package main
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -26,11 +27,18 @@ const howToChooseStore = "to choose the store, put its connection string into $"
 
 func isSecret(arg string) bool { return address.IsServer(arg) && address.HasPassword(arg) }
 
-// warnOfSecretName warns if NAME looks like a connection string with a password. That is not an error, because any text
-// is a valid name.
-func (a *app) warnOfSecretName(_ *cobra.Command, args []string) {
-	if len(args) > 0 && isSecret(args[0]) {
+// warnOfName warns about a NAME that the user has probably not meant. That is not an error, because the name is valid,
+// and the table may already have it.
+func (a *app) warnOfName(cmd *cobra.Command, args []string) {
+	switch {
+	case len(args) == 0:
+	case isSecret(args[0]):
 		a.notices.Fault("NAME is a connection string with a password, and names are stored and shown; %s", howToChooseStore)
+	case cmd.Name() == "extend", cmd.Name() == "release": // Their argument is a handle.
+	case strings.Contains(args[0], "\ufeff"):
+		a.notices.Fault("the name contains a byte order mark (U+FEFF), which is invisible but makes it a different lock; if the name comes from a file, save that as UTF-8 without BOM")
+	case strings.ContainsAny(args[0], "\u200b\u2060"):
+		a.notices.Fault("the name contains a zero-width space (U+200B or U+2060), which is invisible but makes it a different lock; type the name instead of pasting it")
 	}
 }
 

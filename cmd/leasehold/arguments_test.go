@@ -40,3 +40,26 @@ func TestAddressAsArgument(t *testing.T) {
 	assert.Zero(t, code)
 	assert.Empty(t, errs)
 }
+
+func TestInvisibleCharacterInAName(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	for name, warning := range map[string]string{
+		"\ufeffdeploy":     "byte order mark",
+		"app/\ufeffdeploy": "byte order mark",
+		"deploy\u200b":     "zero-width space",
+		"deploy":           "^$",
+		"Größe/👩\u200d💻":   "^$",
+	} {
+		code, handle, errs := inProcess(t, w.env, "acquire", name, "--for", "1h", "--quiet")
+		assert.Zero(t, code)
+		assert.Regexp(t, warning, errs)
+		_, held := w.row(name)
+		assert.True(t, held, "the name is stored as it was given")
+
+		code, _, errs = inProcess(t, w.env, "release", "\ufeff"+handle)
+		assert.Zero(t, code)
+		assert.Empty(t, errs, "a byte order mark before a handle is ignored")
+	}
+	w.requireEmpty()
+}

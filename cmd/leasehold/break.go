@@ -32,6 +32,8 @@ holders.
 
 --now frees the name immediately, also after an earlier break. The old holder
 could still be working, so use it only if you know that the holder is dead.
+A lock from "leasehold acquire" needs --now unless a step is running under it,
+because no process is there to notice the break.
 
 The exit code is 0 if the lock was broken, and 1 if it is free or has another
 owner. It is 69 if the database is down, or an open transaction blocks the name.`,
@@ -63,6 +65,7 @@ func (a *app) breakLock(ctx context.Context, claim store.Claim, now bool) error 
 		return err
 	}
 	defer st.Close()
+	a.warnOfDefaultStore()
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	switch {
@@ -84,15 +87,20 @@ func (a *app) breakGrant(ctx context.Context, st address.Store, claim store.Clai
 	if err != nil {
 		return err
 	}
-	if store.IsFinished(claim.Owner) { // the work had finished, so Break deleted the row
+	name, holder, left := display.Quote(claim.Name), display.Instance(claim.Owner), display.Span(l.Left)
+	switch handle.KindOf(claim.Owner) {
+	case handle.Finished: // The work had finished, so Break deleted the row.
 		jobs.NewOperator(st, askLimit).RecordEnd(ctx, l)
-		return a.printf("%s is free now\n", display.Quote(claim.Name))
-	}
-	if handle.KindOf(claim.Owner) == handle.Detached { // No process will notice the break, and work between two steps may rely on the time.
+		return a.printf("%s is free now\n", name)
+	case handle.Detached: // No process will notice the break, and work between two steps may rely on the time.
 		return a.printf("%s is taken from its handle; it is free when the handle is released, at the latest in %s\nto free it at once: %s\n",
-			display.Quote(claim.Name), display.Span(l.Left), a.breakCommand(l, "--now"))
+			name, left, a.breakCommand(l, "--now"))
+	case handle.Borrowed: // The row of a dead step lasts as long as a detached one.
+		return a.printf("%s is taken from %s; it is free when that step has noticed and stopped, at the latest in %s\nif the step is dead, free it at once: %s\n",
+			name, holder, left, a.breakCommand(l, "--now"))
+	default:
+		return a.printf("%s is taken from %[2]s; it is free when %[2]s has stopped, at the latest in %[3]s\n", name, holder, left)
 	}
-	return a.printf("%s is taken from %[2]s; it is free when %[2]s has stopped, at the latest in %[3]s\n", display.Quote(claim.Name), display.Instance(claim.Owner), display.Span(l.Left))
 }
 
 // withoutEscapes returns the grant that the user meant, in case the name or the owner was copied from the CLI's output

@@ -13,6 +13,7 @@ import (
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/job"
 	"github.com/aaravsoft/leasehold/internal/backoff"
 	"github.com/aaravsoft/leasehold/internal/handle"
+	"github.com/aaravsoft/leasehold/internal/humanize"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -66,14 +67,19 @@ that somebody else has acquired in the meantime.
 While a command runs under the handle, release waits for it. If that run was
 killed, release waits until the run's --ttl is over. It also waits for a
 database that is down. With --try or --wait it gives up, and exits with 75 (a
-command is running) or 69 (the database is unavailable).`
+command is running) or 69 (the database is unavailable).
+
+To free a lock without its handle, run "leasehold show NAME", which prints the
+"leasehold break" command for it.`
+
+// howToFreeByName is a hint for users who have the name of a lock, but no handle.
+const howToFreeByName = `to free a lock by its name, run "leasehold show NAME", which prints the "leasehold break" command for it`
 
 func (a *app) newRelease() *cobra.Command {
 	var flags handleFlags
 	cmd := &cobra.Command{
 		Use:               "release HANDLE",
 		Short:             "Free a lock from acquire",
-		SuggestFor:        []string{"unlock"},
 		Long:              releaseLong,
 		Example:           `  leasehold release "$handle"`,
 		Args:              handleArg,
@@ -86,6 +92,8 @@ func (a *app) newRelease() *cobra.Command {
 				return exitWith(flags.heldCode)
 			case errors.Is(err, store.ErrLost):
 				a.notices.Tell("nothing to release: %v", errors.Unwrap(err))
+			case errors.Is(err, handle.ErrMalformed):
+				return usagef("%w\n%s", err, howToFreeByName)
 			case err != nil:
 				return err
 			}
@@ -129,6 +137,9 @@ func (a *app) useHandle(
 		switch {
 		case held != nil && job.EnclosureIn(a.address.Environ(), held.Lease.Owner) == job.Attached:
 			return h, usagef("this command runs under the handle, so it would wait for itself; release the lock after the run")
+		case errors.Is(err, store.ErrLost):
+			a.warnOfDefaultStore()
+			return h, err
 		case held == nil && !errors.Is(err, store.ErrUnavailable), flags.wait >= 0 && time.Since(began) >= flags.wait:
 			return h, err
 		case held != nil:
@@ -215,7 +226,7 @@ func (o *runOptions) setArgs(cmd *cobra.Command, args []string) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, flag := range []string{"slots", "min-hold", "history", "reopen-on-failure"} {
+	for _, flag := range []string{"min-hold", "history", "reopen-on-failure"} {
 		if cmd.Flags().Changed(flag) {
 			return usagef("--%s and --handle cannot be combined", flag)
 		}
@@ -223,6 +234,12 @@ func (o *runOptions) setArgs(cmd *cobra.Command, args []string) (err error) {
 	switch {
 	case dash < 0 || dash > 1 || dash == len(args):
 		return usagef("put -- before the command: leasehold run --handle HANDLE -- COMMAND")
+	case cmd.Flags().Changed("slots"):
+		// The caller has to name the semaphore, because a handle does not say whether "import (2)" is a slot of "import".
+		if slot := humanize.SlotNumber(args[0], name); dash == 0 || slot == 0 || slot > o.Slots {
+			return usagef("the handle is for %s; with --slots, give the same NAME and N as for acquire", display.Quote(name))
+		}
+		o.SlotOf = args[0]
 	case dash == 1 && args[0] != name:
 		return usagef("the handle is for %s, which is not NAME; with --handle you can leave NAME out", display.Quote(name))
 	}

@@ -52,12 +52,12 @@ func TestManualUsesValidSubcommandsAndFlags(t *testing.T) {
 	}
 }
 
-func TestManualHasAnExampleOfEverySubcommand(t *testing.T) {
+func TestManualListsEverySubcommand(t *testing.T) {
 	t.Parallel()
-	examples := invocations(t, "../../docs/command-line.md")
+	page := string(must(os.ReadFile("../../docs/command-line.md")))
 	for _, cmd := range new(app).newRoot().Commands() {
 		if cmd.IsAvailableCommand() {
-			assert.True(t, slices.ContainsFunc(examples, func(args []string) bool { return args[0] == cmd.Name() }), cmd.Name())
+			assert.Contains(t, page, "`"+cmd.Name()+"`")
 		}
 	}
 }

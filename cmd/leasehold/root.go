@@ -87,15 +87,18 @@ func (a *app) newRoot() *cobra.Command {
 				return nil
 			}
 			like := cmd.SuggestionsFor(args[0])
-			if args[0] == "version" {
+			switch args[0] {
+			case "version":
 				like = []string{"--version"}
+			case "unlock":
+				return usagef("there is no command \"unlock\": did you mean release, which takes a handle?\n%s", howToFreeByName)
 			}
 			if len(like) > 0 {
 				return usagef("there is no command %q: did you mean %s?", args[0], strings.Join(like, " or "))
 			}
 			return usagef("there is no command %q", args[0])
 		},
-		PersistentPreRun: a.warnOfSecretName,
+		PersistentPreRun: a.warnOfName,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			// Fail without arguments. Otherwise a script that has lost its arguments would continue as if the job had
 			// run.
@@ -113,9 +116,12 @@ func (a *app) newRoot() *cobra.Command {
 	a.address = address.New(root.PersistentFlags(), a.env, a.notices.Fault)
 	a.address.Wait = -1
 	root.PersistentFlags().Var((*duration)(&a.address.Wait), "wait-for-store", "first wait up to `TIME` for a store that is starting or paused")
-	root.AddCommand(a.newRun(), a.newAcquire(), a.newExtend(), a.newRelease(),
-		a.newList(), a.newShow(), a.newBreak(), a.newHistory(), a.newCheck(), a.newPause(), a.newResume(),
-		a.newServe(), a.newDoctor(), a.newBench(), a.newSchema(), newMan())
+	addGroup(root, "Run a command under a lock", a.newRun())
+	addGroup(root, "Hold a lock across several steps", a.newAcquire(), a.newExtend(), a.newRelease())
+	addGroup(root, "Inspect and free locks", a.newList(), a.newShow(), a.newBreak(), a.newServe())
+	addGroup(root, "Manage scheduled jobs", a.newHistory(), a.newCheck(), a.newPause(), a.newResume())
+	addGroup(root, "Set up a database", a.newSchema(), a.newDoctor(), a.newBench())
+	root.AddCommand(newMan())
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()
 	for _, cmd := range root.Commands() { // by default, cobra's own subcommands succeed with any arguments

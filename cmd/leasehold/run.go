@@ -56,6 +56,9 @@ func (a *app) newRun() *cobra.Command {
 			if o.Scheduled = !try && o.MinHold >= 0 && o.Wait < 0; try || o.Scheduled {
 				o.Wait = 0
 			}
+			if o.Handle != "" {
+				o.Slots = 0 // The handle has its slot already, so the run waits for that one name.
+			}
 			if err := o.check(); err != nil {
 				return err
 			}
@@ -68,8 +71,8 @@ func (a *app) newRun() *cobra.Command {
 	f.VarP((*duration)(&o.Wait), "wait", "w", "wait at most `TIME` for the lock (default: no limit)")
 	f.IntVarP(&o.heldCode, "held-code", "E", codeHeld, "exit with `CODE` if the lock is held; with 0, a routine skip prints nothing")
 	f.StringVar((*string)(&o.Handle), "handle", "", "run under the lock of a `HANDLE` from acquire, and leave the lock held")
-	f.IntVar(&o.Slots, "slots", 0, "let up to `N` commands run at once")
-	f.Var((*duration)(&o.MinHold), "min-hold", "keep the name locked for at least `TIME`, so that a scheduled job runs only once")
+	f.IntVar(&o.Slots, "slots", 0, "let up to `N` commands run at once, from 1 to 10000")
+	f.Var((*duration)(&o.MinHold), "min-hold", "keep the name locked for at least `TIME` (1ms to 35d), so that a scheduled job runs only once")
 	f.Var((*duration)(&o.MaxHold), "max-hold", "stop the command after `TIME`, and exit with 80")
 	f.Var((*duration)(&o.History), "history", "keep the job history for `TIME`, up to 400d; 0 turns it off (default: 35d with --min-hold)")
 	f.BoolVar(&o.Reopen, "reopen-on-failure", false, "end --min-hold early if the command fails, so that it can be retried")
@@ -139,6 +142,8 @@ func (a *app) exitAfterJob(o runOptions, err error) error {
 		return exitWith(o.heldCode)
 	case errors.Is(err, job.ErrLost):
 		return exitWith(codeLost)
+	case errors.Is(err, store.ErrLost) && o.Handle != "":
+		a.warnOfDefaultStore()
 	case errors.Is(err, job.ErrMaxHold):
 		return exitWith(codeMaxHold)
 	case errors.Is(err, job.ErrStart):

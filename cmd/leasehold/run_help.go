@@ -7,15 +7,13 @@ the command has exited. If the lock cannot be renewed, run stops the command
 before anyone else can acquire the lock. There is no shell in between, so
 COMMAND receives its arguments and its standard streams unchanged.
 
+If the lock is held, run says who holds it. It also waits for a database that is
+down. --wait limits the wait, and --try makes one attempt.
+
 A TIME is a number of seconds (5, 0.5) or has a unit (500ms, 10m, 1h30m, 3d).`
 
 // runDetails follows the flags and the examples in the help, because most readers come for those.
-const runDetails = `Waiting:
-
-If the lock is held, run says who holds it, and waits. It also waits for a
-database that is down. --wait limits the wait, and --try makes one attempt.
-
-Scheduled jobs:
+const runDetails = `Scheduled jobs:
 
 A scheduled job needs --min-hold. Without it, a short job finishes before the
 machine with the slowest clock asks for the lock, and then runs again. With it,
@@ -39,31 +37,18 @@ Several steps under one lock:
 With --handle, the command runs under a lock from "leasehold acquire", and NAME
 is optional. The lock stays held afterwards, even if the command fails or run is
 killed. Runs with the same handle wait for each other. If the handle's lock has
-ended, run exits with 79 without starting the command.
+ended, run exits with 79 without starting the command. For a handle from
+"acquire --slots", repeat NAME and --slots to get $LEASEHOLD_SLOT.
 
 Signals and child processes:
 
-If renewals fail, the command receives SIGTERM and then SIGKILL, by default
-18.5s and 27s after the last successful renewal. If an operator breaks the lock,
-the command receives SIGTERM, and SIGKILL before the lease expires. It is killed
-at once if the lock is lost in another way, or if leasehold itself is killed.
-If leasehold is suspended, the command is killed just before the lease expires.
-
-HUP, INT, QUIT, TERM, USR1, USR2 and WINCH are forwarded to the command. After
-INT, QUIT or TERM, the command has --grace to exit, and the lock stays held.
-A second INT kills the command at once.
-
-The lock covers all processes that COMMAND starts. Those that outlive it have 3s
-to finish (at most --grace), then receive SIGTERM, and SIGKILL after --grace.
-A daemon (setsid) keeps running without the lock, but only if COMMAND exits by
-itself.
+run forwards signals, and holds the lock until COMMAND and the processes that it
+has started have exited. If renewals fail or an operator breaks the lock, they
+receive SIGTERM, and SIGKILL before the lease expires.
 
 run cannot stop another user's processes, and warns if it sees one. Write
 "sudo leasehold run …" instead of "leasehold run … -- sudo". It also cannot stop
 work that a service does for COMMAND, such as a container from "docker run".
-
-On Windows, Ctrl+Break replaces SIGTERM, and no process can remain as a daemon.
-The arguments of a .cmd or .bat file cannot contain %, " or a line break.
 
 The command's environment:
 
@@ -94,58 +79,11 @@ signal that killed the command. Its own exit codes are:
     128+N  run received signal N before the command started, or had to kill
            the command after that signal (INT gives 130, and TERM gives 143)
 
-Left out on purpose:
+docs/command-line.md has the details of signals and child processes, recipes for
+scripts and systemd, and the differences on Windows and from flock(1).`
 
-    shared locks                 readers use --slots, a writer takes each slot
-    -c 'SHELL COMMAND'           write -- sh -c 'SHELL COMMAND'`
-
-const runExample = `  # In each machine's crontab. One machine runs the job, and the rest skip it.
-  LEASEHOLD_STORE=postgres://app@db.example.com/app
-  LEASEHOLD_PASSWORD_FILE=/etc/leasehold/password
-  0 3 * * *  leasehold run report --min-hold 10m --max-hold 2h -E 0 -- ./report
-
-  # The same for a systemd timer.
-  [Service]
-  Type=oneshot
-  Environment=LEASEHOLD_STORE=postgres://app@db.example.com/app
-  Environment=LEASEHOLD_PASSWORD_FILE=/etc/leasehold/password
-  ExecStart=/usr/bin/leasehold run purge --min-hold 1m --max-hold 1h -E 0 -- \
-    /usr/bin/purge
-
-  # A systemd service. One instance works, and the others wait to take over.
-  [Service]
-  Environment=LEASEHOLD_STORE=sqlite:/var/lib/app/leases.db
-  ExecStart=/usr/bin/leasehold run app-leader -- /usr/bin/app
-  Restart=always
-  RestartSec=10
-  RestartPreventExitStatus=64
-  KillMode=mixed
-
-  # A Kubernetes CronJob. If the command fails, the Job's next attempt runs it
-  # again. If the pod crashes, attempts in the next 5m skip it and exit with 0.
-  containers:
-  - name: report
-    image: example/report
-    command: [leasehold, run, report, --min-hold, 5m, --reopen-on-failure,
-              --max-hold, 2h, -E, "0", --, /report]
-    env:
-    - name: LEASEHOLD_STORE
-      valueFrom: {secretKeyRef: {name: leasehold, key: store}}
-
-  # At most five exports at a time, across all machines.
-  leasehold run --slots 5 exports -- ./export.sh
-
-  # A lock whose name begins with a dash.
-  leasehold run -- -name -- ./job.sh
-
-  # The first line of a script that locks itself.
-  [ "$LEASEHOLD_NAME" = deploy ] || exec leasehold run deploy -- "$0" "$@"
-
-  # A script that distinguishes the outcomes.
+const runExample = `  # One deployment at a time, across all machines.
   leasehold run deploy --wait 5m --metadata "by $USER" -- ./deploy.sh
-  case $? in
-    0)  echo "deployed" ;;
-    75) echo "another deployment is running" ;;
-    79) echo "the lock was lost, so the deployment was stopped"; exit 1 ;;
-    *)  exit 1 ;;
-  esac`
+
+  # In each machine's crontab. One machine runs the job, and the rest skip it.
+  0 3 * * *  leasehold run report --min-hold 10m --max-hold 2h -E 0 -- ./report`

@@ -25,7 +25,9 @@ func (a *app) newShow() *cobra.Command {
 renewed, and which process is next in line. For a job, also show its last run.
 
 The exit code is 0 if the lock is held, and 1 if it is free. It is 69 if an open
-transaction blocks the name, and the message then names the blocking session.`,
+transaction blocks the name, and the message then names the blocking session.
+For a semaphore, show lists the occupied slots, and the exit code refers to the
+first slot.`,
 		Example: `  leasehold show nightly
   leasehold show nightly --json | jq -r .owner`,
 		Args:              nameArg,
@@ -45,6 +47,7 @@ func (a *app) show(ctx context.Context, st address.Store, name string, asJSON bo
 	missing := errors.Is(err, store.ErrNotFound)
 	switch {
 	case missing && asJSON:
+		a.warnOfDefaultStore()
 		return exitWith(codeNoMatch)
 	case missing:
 		a.notices.Tell("looked in %s", a.address.Label())
@@ -54,6 +57,7 @@ func (a *app) show(ctx context.Context, st address.Store, name string, asJSON bo
 		if err := blocked(ctx, st, l.Name); err != nil {
 			return err
 		}
+		a.warnOfDefaultStore()
 	}
 	name = cmp.Or(l.Name, name)
 	history, err := readHistory(ctx, st, name)
@@ -118,6 +122,10 @@ func (a *app) showAsText(l, next store.Lease, history jobs.History) error {
 	case handle.KindOf(l.Owner) == handle.Detached:
 		add("State", "detached: it is held for a handle, and no process renews it")
 		add("To free it now", a.breakCommand(l, "--now"))
+	case handle.KindOf(l.Owner) == handle.Borrowed: // The row does not show the step's TTL, so the reader has to judge.
+		add("State", "borrowed: a step has it from a handle, and renews it while it runs (by default every 10s)")
+		add("To stop the step", a.breakCommand(l))
+		add("If it is dead", a.breakCommand(l, "--now"))
 	default:
 		add("To break it", a.breakCommand(l))
 	}

@@ -39,6 +39,7 @@ type Job struct {
 	Name      string
 	Slots     int          // how many jobs may run at once, or zero for a plain lock
 	Handle    mutex.Handle // if it is set, the job borrows the lock of this handle, whose name is Name
+	SlotOf    string       // the name of the semaphore, if the lock of Handle is one of its slots
 	Command   []string
 	Wait      time.Duration // how long to wait for the lock; negative means no limit
 	Scheduled bool          // the job waits for no other holder, but it does wait out a short outage

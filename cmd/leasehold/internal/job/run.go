@@ -3,6 +3,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -235,12 +236,12 @@ func (c *command) release(outcome error) error {
 
 // environment returns the command's environment, with the variables that describe its lock.
 func (c *command) environment() []string {
-	env := environ.List(c.Environ())
-	if c.Slots > 0 {
-		env = env.With("LEASEHOLD_SLOT", strconv.Itoa(humanize.SlotNumber(c.Name, c.guard.Name())))
+	env, name := environ.List(c.Environ()), cmp.Or(c.SlotOf, c.Name)
+	if c.Slots > 0 || c.SlotOf != "" {
+		env = env.With("LEASEHOLD_SLOT", strconv.Itoa(humanize.SlotNumber(name, c.guard.Name())))
 	}
 	return withSession(env, c.guard.Owner()).
-		With("LEASEHOLD_NAME", c.Name).
+		With("LEASEHOLD_NAME", name).
 		With("LEASEHOLD_OWNER", c.guard.Owner()).
 		With("LEASEHOLD_TOKEN", strconv.FormatUint(c.guard.Token(), 10)).
 		With(heldVar, strings.Join(append(slices.Clone(c.enclosing), c.guard.Owner()), "\n"))

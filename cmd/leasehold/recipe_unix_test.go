@@ -1,0 +1,152 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// recipeStep stands for the work of a recipe. It runs until it receives a signal, or until the file "finish" exists.
+const recipeStep = `
+trap 'echo step stopped; exit 1' HUP INT TERM
+echo step started
+until [ -e finish ]; do sleep 0.05; done
+`
+
+func repositoryFile(path string) string { return string(must(os.ReadFile("../../" + path))) }
+
+func excerpt(t *testing.T, text, pattern string) string {
+	t.Helper()
+	found := regexp.MustCompile(pattern).FindStringSubmatch(text)
+	require.NotNil(t, found, "no recipe matches %s", pattern)
+	return found[1]
+}
+
+func TestDeployScriptIsTheSameEverywhere(t *testing.T) {
+	t.Parallel()
+	script := repositoryFile("examples/handles/deploy.sh")
+	assert.Contains(t, repositoryFile("docs/handles.md"), script)
+	assert.Equal(t, strings.Fields(script), strings.Fields(acquireExample))
+}
+
+// recipe is a shell script that uses the lock "deploy".
+type recipe struct {
+	script     string
+	phases     []string // when it can be interrupted: "waiting", "working" or both
+	forwards   bool     // a signal to the shell alone reaches leasehold
+	getsHandle bool     // an earlier step has put a handle into $HANDLE
+}
+
+// interruption is one way to interrupt a recipe.
+type interruption struct {
+	shell, phase string
+	signal       syscall.Signal
+	target       string // "group" as in a terminal, or "shell" as under a CI runner
+}
+
+func TestRecipesSurviveSignals(t *testing.T) {
+	t.Parallel()
+	handles, reference := repositoryFile("docs/handles.md"), repositoryFile("docs/command-line.md")
+	both := []string{"waiting", "working"}
+	for name, r := range map[string]recipe{
+		"deploy script": {script: repositoryFile("examples/handles/deploy.sh"), phases: both},
+		"help":          {script: excerpt(t, runExample, `(leasehold run deploy.*)`), phases: both},
+		"exit codes":    {script: excerpt(t, reference, `(.*\ncase \$\?(?s:.*?)esac)`), phases: both},
+		"locks itself":  {script: excerpt(t, reference, `(.*"\$0".*)`) + recipeStep, phases: both, forwards: true},
+		"single job":    {script: excerpt(t, handles, `run: (.*deploy\.sh)`), phases: both, forwards: true},
+		"acquire step":  {script: excerpt(t, handles, `run: \|\n(.*\n.*)`), phases: []string{"waiting"}, forwards: true},
+		"later step":    {script: excerpt(t, handles, `run: (.*migrate\.sh)`), phases: []string{"working"}, forwards: true, getsHandle: true},
+	} {
+		for _, i := range r.interruptions() {
+			t.Run(fmt.Sprintf("%s/%s/%s/%v/%s", name, i.shell, i.phase, i.signal, i.target), func(t *testing.T) { r.interrupt(t, i) })
+		}
+	}
+}
+
+func (r recipe) interruptions() (all []interruption) {
+	for _, shell := range pace.Scale([]string{"dash", "bash"}, []string{"dash"}) {
+		for _, signal := range pace.Scale([]syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP}, []syscall.Signal{syscall.SIGINT}) {
+			for _, phase := range r.phases {
+				all = append(all, interruption{shell, phase, signal, "group"}, interruption{shell, phase, signal, "shell"})
+			}
+		}
+	}
+	return all
+}
+
+// interrupt runs the recipe, sends the signal, and checks that no lock is left.
+func (r recipe) interrupt(t *testing.T, i interruption) {
+	w, dir := newWorld(t), t.TempDir()
+	var handle string
+	if r.getsHandle {
+		handle = programs(w.env).expect(t, 0, "leasehold", "acquire", "deploy", "--for", "1h")
+	}
+	ready, unblock := "step started", func() {}
+	if i.phase == "waiting" {
+		other := w.hold("deploy", time.Hour)
+		ready, unblock = "waiting", func() { must(w.st.Release(t.Context(), []store.Claim{other})) }
+	}
+	cmd, out := r.start(t, i.shell, dir, append(w.env, "HANDLE="+handle, "GITHUB_OUTPUT=output"))
+	out.expect(t, ready)
+
+	pid := cmd.Process.Pid
+	if i.target == "group" {
+		pid = -pid
+	}
+	require.NoError(t, syscall.Kill(pid, i.signal))
+	if i.target == "group" || r.forwards {
+		require.Error(t, cmd.Wait(), "an interrupted recipe fails: %s", out)
+		assert.Equal(t, i.phase == "working", strings.Contains(out.String(), "step stopped"), "%s", out)
+		unblock()
+	} else { // leasehold knows nothing of the signal, so let it get the lock and finish.
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "finish"), nil, 0o600))
+		unblock()
+		_ = cmd.Wait() // It waits for all processes that share the output.
+	}
+	assert.LessOrEqual(t, strings.Count(out.String(), "step started"), 1, "no further step starts")
+	if r.getsHandle {
+		programs(w.env).expect(t, 0, "leasehold", "release", handle, "--try")
+	}
+	w.requireEmpty()
+}
+
+// start runs the recipe in a session of its own, and fails the test if the shell has to be killed.
+func (r recipe) start(t *testing.T, shell, dir string, env []string) (*exec.Cmd, *watched) {
+	path, err := exec.LookPath(shell)
+	if err != nil {
+		t.Skip(err)
+	}
+	syscall.ForkLock.RLock() // If another test forked while a script is open for writing, running it would fail with ETXTBSY.
+	for file, script := range map[string]string{"recipe.sh": r.script, "deploy.sh": recipeStep, "migrate.sh": recipeStep, "rollout.sh": recipeStep} {
+		assert.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte("#!"+path+"\n"+script+"\n"), 0o700))
+	}
+	syscall.ForkLock.RUnlock()
+
+	ctx, cancel := context.WithTimeout(t.Context(), 3*eventLimit)
+	cmd, out := exec.CommandContext(ctx, path, "./recipe.sh"), &watched{more: make(chan struct{})}
+	t.Cleanup(func() {
+		cancel()
+		assert.NotErrorIs(t, ctx.Err(), context.DeadlineExceeded, "the recipe hangs: %s", out)
+	})
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, env, out, out
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	cmd.WaitDelay = 3 * eventLimit
+	require.NoError(t, cmd.Start())
+	return cmd, out
+}
