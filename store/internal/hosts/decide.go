@@ -106,18 +106,14 @@ func (s *situation) decide() verdict {
 	if s.awaitsReport(candidates) {
 		return verdict{action: wait}
 	}
-	// A test commit that still hangs counts as failed, unless the primary needs no quorum. Such a primary is only slow, and
-	// nothing keeps it from committing, so it can still be one side of a split brain.
-	rivalry := s.independent(candidates)
-	candidates = slices.DeleteFunc(candidates, func(h int) bool {
-		return s.reports[h].stage == committing && (!rivalry || s.reports[h].node.Quorum != NoQuorum)
-	})
+	candidates = slices.DeleteFunc(candidates, s.isCommitting) // a test that still hangs counts as failed
 	if slices.ContainsFunc(candidates, s.isFamiliar) {
 		candidates = slices.DeleteFunc(candidates, s.givesWay)
 	}
-	switch host := s.favorite(candidates); {
-	case host == noHost:
+	if len(candidates) == 0 {
 		return verdict{action: noUsableHost}
+	}
+	switch host := s.favorite(candidates); {
 	case s.independent(candidates):
 		return verdict{split, candidates}
 	case s.mayFollow(host):
@@ -150,15 +146,8 @@ func (s *situation) favorite(candidates []int) int {
 	if slices.Contains(candidates, s.current) {
 		return s.current
 	}
-	for _, host := range candidates {
-		if !s.reports[host].node.Lagging {
-			return host
-		}
-	}
-	if len(candidates) > 0 {
-		return candidates[0]
-	}
-	return noHost
+	keepsUp := slices.IndexFunc(candidates, func(h int) bool { return !s.reports[h].node.Lagging })
+	return candidates[max(keepsUp, 0)]
 }
 
 // decideWithoutCurrent looks at the other hosts first. As long as none of them could replace the current host, a primary
@@ -168,9 +157,9 @@ func (s *situation) decideWithoutCurrent(candidates []int) verdict {
 		if hosts := s.needingProof(candidates); hosts != nil {
 			return verdict{commit, hosts}
 		}
-		// The current host is tested only after another host has committed. If the whole cluster has been standing still,
+		// The current host is tested only after another host has passed. If the whole cluster has been standing still,
 		// an earlier test would have hung through no fault of the current host.
-		candidates = slices.DeleteFunc(candidates, func(h int) bool { return s.reports[h].stage != committed })
+		candidates = slices.DeleteFunc(candidates, s.isCommitting)
 	} else {
 		candidates = slices.DeleteFunc(candidates, s.givesWay)
 	}
@@ -222,25 +211,21 @@ func (s *situation) independent(hosts []int) bool {
 	return false
 }
 
-// needingProof returns the candidates to ask for a test commit. A healthy cluster needs none.
-//
-// If the candidates are independent, those that need no quorum are not asked. A failed test would only make the scan
-// overlook a primary on which locks are held.
+// needingProof returns the candidates to ask for a test commit. A healthy cluster needs none. A server without a quorum is
+// never asked, because nothing keeps it from committing, and because it could be a replica that accepts writes.
 func (s *situation) needingProof(candidates []int) []int {
-	rivalry := s.independent(candidates)
-	mayMove := s.overdue && !slices.Equal(candidates, []int{s.current})
+	needed := s.independent(candidates) || s.overdue && !slices.Equal(candidates, []int{s.current})
 	return s.where(func(h int, r report) bool {
-		needed := r.node.Quorum == NeedsQuorum && (mayMove || rivalry) || r.node.Quorum == NoQuorum && mayMove && !rivalry
-		return needed && r.stage == described && slices.Contains(candidates, h)
+		return needed && r.node.Quorum == NeedsQuorum && r.stage == described && slices.Contains(candidates, h)
 	})
 }
 
 // mayWrite reports whether the test of a host may commit. Otherwise it only reads, because a transaction on a replica can
-// stop its replication. A writable server without a quorum could be a replica, and so could either of two systems.
+// stop its replication. Of two systems, either could replicate from the other.
 func (s *situation) mayWrite(host int) bool {
 	n := s.reports[host].node
 	foreign := s.where(func(_ int, r report) bool { return r.node.Role == Primary && r.node.IsForeign(n) })
-	return n.Role == Primary && n.Quorum == NeedsQuorum && s.isFamiliar(host) && foreign == nil
+	return n.Role == Primary && s.isFamiliar(host) && foreign == nil
 }
 
 // awaitsReport reports whether a pending host has not yet used up its [situation.patience].
@@ -291,6 +276,8 @@ func (s *situation) isOutvoted(host int) bool {
 	system := s.reports[host].node.System
 	return !s.hasMajority(host) && s.where(func(h int, r report) bool { return r.node.System == system && s.hasMajority(h) }) != nil
 }
+
+func (s *situation) isCommitting(host int) bool { return s.reports[host].stage == committing }
 
 func (s *situation) hasMajority(host int) bool {
 	return s.reports[host].node.HasMajority(len(s.reports))

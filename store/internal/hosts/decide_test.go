@@ -146,7 +146,7 @@ func TestSlowHostIsNotMistakenForADeadOne(t *testing.T) {
 		"the candidate is a minority":        {newProcess(is(galera(1)), silent(connected, longPatience-1), down), do(wait)},
 		"a majority need not wait":           {newProcess(is(galera(2)), silent(responding, shortPatience), down), do(use, 0)},
 		"it was part of a split brain":       {afterSplit, do(wait)},
-		"it commits by itself, only slowly":  {overdue(alone, hanging(alone, time.Hour), at(committed, primary(2, NoQuorum, 0))), do(split, 0, 1)},
+		"it commits by itself, only slowly":  {overdue(alone, is(alone), is(primary(2, NoQuorum, 0))), do(split, 0, 1)},
 		"the current host has shown no flaw": {routine(galera(3), silent(connected, longPatience-1), is(galera(3))), do(wait)},
 	})
 }
@@ -186,10 +186,11 @@ func TestRunningProcessRemembersItsCluster(t *testing.T) {
 }
 
 func TestOverdueCallLeadsToAHostThatCommits(t *testing.T) {
-	old, next := primary(1, NeedsQuorum, 2), primary(2, NoQuorum, 0)
+	old, next := primary(1, NeedsQuorum, 2), primary(2, NeedsQuorum, 1)
 	check(t, map[string]example{
 		"the others are standbys":         {overdue(old, report{}, is(standby), is(standby)), do(keep)},
 		"another host must commit first":  {overdue(old, report{}, is(next), is(standby)), do(commit, 1)},
+		"unless it needs no quorum":       {overdue(old, report{}, is(primary(2, NoQuorum, 0))), do(describe, 0)},
 		"only then is this one asked":     {overdue(old, report{}, at(committed, next), is(standby)), do(describe, 0)},
 		"it is frozen":                    {overdue(old, silent(connected, overdueAfter), at(committed, next), is(standby)), do(use, 1)},
 		"it responds":                     {overdue(old, is(old), at(committed, next), is(standby)), do(commit, 0)},

@@ -165,38 +165,29 @@ func (s *scan) act(now *situation) {
 		s.endRound()
 	case postpone:
 		l.memory.beginWaiting()
-		l.conclude(s.leaveIfChanged(now))
-		s.endRound()
+		s.actWithoutHost(now, nil)
 	case noUsableHost:
-		s.actWithoutHost(now)
+		s.actWithoutHost(now, now.where(func(_ int, r report) bool { return r.isPending() }))
 	}
 }
 
-// actWithoutHost handles a round that has found no usable host. It ends the round, unless a host that has not responded yet may
-// still turn out to be usable.
-func (s *scan) actWithoutHost(now *situation) {
+// actWithoutHost handles a round that has found no usable host. It ends the round, unless a pending host may still turn out
+// to be usable.
+func (s *scan) actWithoutHost(now *situation, pending []int) {
 	l := s.list
-	pending := now.where(func(_ int, r report) bool { return r.isPending() }) != nil
-	if pending && s.age < overdueAfter {
+	if pending != nil && s.age < overdueAfter {
 		return
 	}
-	err := s.leaveIfChanged(now)
-	// The calls of Choose keep waiting for a pending host, which may be a primary that is slow.
-	if !pending || !l.doubted || l.reasons(now)[0].relevance == misconfigured && !now.awaitsReport(nil) {
-		l.conclude(err)
-	}
-	s.endRound()
-}
-
-// leaveIfChanged closes the connections to the current host if that has turned into a server that the store must not use.
-// It returns why no host is usable.
-func (s *scan) leaveIfChanged(now *situation) error {
-	l := s.list
-	err := joinReasons(l.reasons(now))
+	reasons := l.reasons(now)
+	err := joinReasons(reasons)
 	if l.current != noHost && (now.reports[l.current].node.Refusal != nil || !now.isFamiliar(l.current)) {
 		l.leave(err)
 	}
-	return err
+	// The calls of Choose keep waiting for a pending host, which may be a primary that is slow.
+	if pending == nil || !l.doubted || reasons[0].relevance == misconfigured && !now.awaitsReport(nil) {
+		l.conclude(err)
+	}
+	s.endRound()
 }
 
 func (s *scan) endRound() {
