@@ -29,13 +29,15 @@ type quorum struct {
 // anyOneStandby is the value of synchronous_standby_names that docs/failover.md recommends for three nodes.
 const anyOneStandby = "ANY 1 (n0, n1, n2)"
 
+const replicationSettings = "wal_retrieve_retry_interval = 100ms\nwal_level = logical"
+
 // newQuorum starts the nodes, and creates the table of leases.
 func newQuorum(t testing.TB) *quorum {
 	pace.Cluster(t)
 	q := &quorum{t: t}
 	for i := range 3 {
 		if i == 0 {
-			q.nodes = append(q.nodes, pgtest.Start(t, "synchronous_standby_names = '"+anyOneStandby+"'", "wal_retrieve_retry_interval = 100ms"))
+			q.nodes = append(q.nodes, pgtest.Start(t, "synchronous_standby_names = '"+anyOneStandby+"'", replicationSettings))
 		} else {
 			q.nodes = append(q.nodes, q.nodes[0].Standby(t, nodeName(i), q.between[0].Address()))
 		}
@@ -48,8 +50,13 @@ func newQuorum(t testing.TB) *quorum {
 	return q
 }
 
+// writableDSN leads to a session that may write although the node is read-only for other clients.
+func (q *quorum) writableDSN(node int) string {
+	return q.nodes[node].DSN("default_transaction_read_only=off")
+}
+
 func (q *quorum) createTable(node int) {
-	s, err := postgres.Open(q.nodes[node].DSN(), postgres.Config{})
+	s, err := postgres.Open(q.writableDSN(node), postgres.Config{})
 	require.NoError(q.t, err)
 	defer s.Close()
 	require.NoError(q.t, s.EnsureSchema(q.t.Context()))

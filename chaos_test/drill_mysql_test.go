@@ -33,6 +33,7 @@ const (
 	allMembers     mysqlRole = iota
 	stoppedMember            // it is down
 	outsideCluster           // it runs as an ordinary server, and accepts writes
+	leftGroup                // it has left its group without a restart, and accepts writes
 	secondCluster            // it was bootstrapped although the others are running
 	backupSource             // it is a member, but holds a global read lock
 )
@@ -87,7 +88,7 @@ func (o *mysqlOperator) operations() []operation {
 		}
 	case outsideCluster:
 		return []operation{rejoin, closeConnections, {name: "another node restarts", weight: 2, run: func() { o.restart(o.member()) }}}
-	case secondCluster:
+	case secondCluster, leftGroup:
 		return []operation{rejoin, closeConnections}
 	case backupSource:
 		return []operation{{name: "the backup ends", weight: 3, run: o.repair}, closeConnections}
@@ -100,7 +101,8 @@ func (o *mysqlOperator) operations() []operation {
 		{name: "all nodes shut down, and the last one is bootstrapped", weight: 1, run: o.bootstrap},
 	}
 	if !mysqltest.MariaDB() {
-		possible = append(possible, operation{name: "switchover", weight: 3, run: o.switchOver})
+		possible = append(possible, operation{name: "switchover", weight: 3, run: o.switchOver},
+			operation{name: "the primary leaves its group, and is made writable", weight: 4, run: o.leaveGroup})
 	}
 	return possible
 }
@@ -190,6 +192,13 @@ func (o *mysqlOperator) switchOver() {
 	o.ask(node, "SELECT group_replication_set_as_primary(@@server_uuid)")
 }
 
+// leaveGroup takes no snapshot, so the node cannot rejoin if a process writes anything to it.
+func (o *mysqlOperator) leaveGroup() {
+	o.odd, o.oddRole = o.primary(), leftGroup
+	o.ask(o.odd, "SET GLOBAL super_read_only = ON; STOP GROUP_REPLICATION; SET GLOBAL read_only = OFF")
+	require.NoError(o.t, o.AwaitLoss(o.t.Context(), o.odd))
+}
+
 func (o *mysqlOperator) restart(node int) {
 	o.stop(node)
 	require.NoError(o.t, o.Restart(o.t.Context(), node))
@@ -227,9 +236,22 @@ func (o *mysqlOperator) repair() {
 	if o.undo != nil {
 		require.NoError(o.t, o.undo())
 	}
-	if o.oddRole != allMembers && o.oddRole != backupSource {
+	switch o.oddRole {
+	case allMembers, backupSource:
+	case leftGroup:
+		o.ask(o.odd, "START GROUP_REPLICATION")
+	default:
 		require.NoError(o.t, o.Restart(o.t.Context(), o.odd))
 	}
 	o.oddRole, o.undo = allMembers, nil
 	require.NoError(o.t, o.AwaitAll(o.t.Context()))
+}
+
+func (o *mysqlOperator) checkReplication() {
+	primary := o.primary()
+	o.ask(primary, "USE "+o.database+"; "+mysqlChange)
+	count := "SET " + mysqltest.Fresh() + "; SELECT COUNT(*) FROM " + o.database + ".Ledger"
+	for node := range o.Nodes {
+		require.Equal(o.t, o.ask(primary, count), o.ask(node, count))
+	}
 }

@@ -28,12 +28,13 @@ type pgOperator struct {
 type pgRole int
 
 const (
-	noOddNode       pgRole = iota
-	stoppedStandby         // it is down, and can start as a standby again
-	stoppedPrimary         // it is down, and a standby was promoted in its place
-	formerPrimary          // it was started again, and still believes that it is the primary
-	promotedStandby        // it was promoted although the primary is running
-	unrelatedServer        // it was installed anew, and has a table of leases of its own
+	noOddNode        pgRole = iota
+	stoppedStandby          // it is down, and can start as a standby again
+	stoppedPrimary          // it is down, and a standby was promoted in its place
+	abandonedPrimary        // it is down, and its promotion was undone
+	formerPrimary           // it was started again, and still believes that it is the primary
+	promotedStandby         // it was promoted although the primary is running
+	unrelatedServer         // it was installed anew, and has a table of leases of its own
 )
 
 func startPostgresDrills(t *testing.T) newOperator {
@@ -91,7 +92,11 @@ func (o *pgOperator) operations() []operation {
 			operation{name: "a standby is promoted by mistake", weight: 3, run: o.promoteByMistake},
 			operation{name: "a standby stops", weight: 2, run: o.stopStandby},
 			operation{name: "switchover", weight: 2, run: o.switchOver},
-			operation{name: "rolling restart", weight: 2, run: o.restartAll})
+			operation{name: "rolling restart", weight: 2, run: o.restartAll},
+			operation{name: "major upgrade", weight: 3, run: o.upgrade, replacesHistory: true},
+			operation{name: "switch to a logical subscriber", weight: 3, run: o.switchToSubscriber, replacesHistory: true},
+			operation{name: "a backup from before a switchover is restored", weight: 3, run: o.restore, replacesHistory: true, needsWaiting: true},
+			operation{name: "a promotion is undone", weight: 3, run: o.undoPromotion, replacesHistory: true, needsWaiting: true})
 	case stoppedPrimary:
 		possible = append(possible, operation{name: "the old primary starts as a primary", weight: 16, run: o.startOldPrimary})
 		fallthrough
@@ -186,9 +191,22 @@ func (o *pgOperator) repair() {
 	case stoppedStandby:
 		o.startAsStandby(o.odd)
 	default:
-		require.NoError(o.t, o.nodes[o.odd].Rebuild(o.t.Context(), o.nodes[o.primary], nodeName(o.odd), o.between[o.primary].Address()))
+		o.rebuild(o.odd)
 		o.awaitStandbys()
 	}
+}
+
+func (o *pgOperator) checkReplication() {
+	o.ask(o.primary, "CREATE TABLE IF NOT EXISTS marks (mark uuid)")
+	mark := o.ask(o.primary, "INSERT INTO marks VALUES (gen_random_uuid()) RETURNING mark::text")
+	for node := range o.nodes {
+		o.await(node, "EXISTS (SELECT FROM marks WHERE mark = '"+mark+"')")
+	}
+}
+
+// rebuild makes a node a new standby of the primary.
+func (o *pgOperator) rebuild(node int) {
+	require.NoError(o.t, o.nodes[node].Rebuild(o.t.Context(), o.nodes[o.primary], nodeName(node), o.between[o.primary].Address()))
 }
 
 func (o *pgOperator) startAsStandby(node int) {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/chaos_test/check"
 	"github.com/aaravsoft/leasehold/chaos_test/history"
+	timeouts "github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -42,6 +43,9 @@ type operator interface {
 
 	// repair returns the cluster to three healthy nodes.
 	repair()
+
+	// checkReplication requires that a new commit reaches every node of a healthy cluster.
+	checkReplication()
 }
 
 // operation is something that an operator does to a cluster, on purpose or by mistake. run returns when the cluster has settled.
@@ -53,6 +57,13 @@ type operation struct {
 	// blindsNewProcesses is set if a stray primary is the only one that can be reached for a while. A process that has used the
 	// true primary can tell them apart, but a new process cannot, so the drill starts none meanwhile.
 	blindsNewProcesses bool
+
+	// replacesHistory is set if the primary ends up on another system or an earlier timeline. That may discard commits or
+	// set the tokens back, so locks are only renewed meanwhile.
+	replacesHistory bool
+
+	// needsWaiting is set if running processes follow only after the waiting period, which the drill then shortens.
+	needsWaiting bool
 }
 
 // newOperator returns the operator for one drill on a healthy cluster.
@@ -85,6 +96,7 @@ func TestDrills(t *testing.T) {
 						d.perform(drawOperation(rng, o.operations()))
 					}
 					d.perform(operation{name: "the cluster is repaired", run: o.repair})
+					o.checkReplication()
 					healthy = true
 					d.finish()
 				})
@@ -137,7 +149,8 @@ type drill struct {
 
 	stop       context.CancelFunc
 	background sync.WaitGroup
-	arrivals   sync.Mutex // held while a new process runs in the background, or to keep new processes from starting
+	turns      sync.RWMutex // read-locked while a process competes for the contended lock
+	arrivals   sync.Mutex   // held while a new process runs in the background, or to keep new processes from starting
 
 	stepBegan atomic.Pointer[time.Time] // when the current operation began
 
@@ -230,8 +243,15 @@ func (d *drill) perform(o operation) {
 			d.arrivals.Lock()
 			defer d.arrivals.Unlock()
 		}
+		if o.replacesHistory {
+			d.turns.Lock()
+			defer d.turns.Unlock()
+		}
 		o.run()
 	}()
+	if o.needsWaiting {
+		defer timeouts.ShortenWaitingPeriod(2 * attemptTimeout)()
+	}
 	event.Kind = history.Heal
 	d.rec.Add(event)
 	settled := time.Now()
@@ -243,7 +263,7 @@ func (d *drill) perform(o operation) {
 	for node := range 3 {
 		visitors = append(visitors, d.start("new", hostOrder(d.rng, node)))
 	}
-	if d.cluster.splitBrain() || d.rng.IntN(4) == 0 {
+	if d.cluster.splitBrain() || o.replacesHistory || d.rng.IntN(4) == 0 {
 		visitors, d.idle = append(visitors, d.idle...), nil
 	}
 	d.together(slices.Concat(visitors, d.running), d.tryHeldLock)
@@ -255,8 +275,9 @@ func (d *drill) perform(o operation) {
 		settled.Sub(began).Seconds(), resumed.Seconds(), time.Since(settled).Seconds())
 }
 
-// finish checks that the running processes have kept their locks, and releases them.
+// finish checks that the idle processes can still lock, and that the running ones have kept their locks. It releases those.
 func (d *drill) finish() {
+	d.together(d.idle, d.takeFreeLock)
 	d.stop()
 	d.background.Wait()
 	for _, g := range d.kept {
@@ -339,10 +360,12 @@ func (d *drill) keepArriving(ctx context.Context) {
 // compete takes turns at one lock with the other running processes. Its TTL is short, so outages end with takeovers.
 func (d *drill) compete(ctx context.Context, p *drillProcess) {
 	for ; ctx.Err() == nil; d.pause(ctx, 200*time.Millisecond) {
+		d.turns.RLock()
 		if g, err := p.Lock(ctx, fmt.Sprint(d.seed, "/contended"), contendedTTL, 0); err == nil {
 			pause(g.Context(), 200*time.Millisecond)
 			_ = g.Unlock()
 		}
+		d.turns.RUnlock()
 	}
 }
 

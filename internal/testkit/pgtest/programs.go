@@ -62,11 +62,15 @@ func command(program string, args ...string) (*exec.Cmd, error) {
 }
 
 // run runs one of the programs. An error includes its output.
-func run(program string, args ...string) error {
+func run(program string, args ...string) error { return runIn(os.TempDir(), program, args...) }
+
+// runIn is like run, for a program that leaves files in its working directory.
+func runIn(dir, program string, args ...string) error {
 	cmd, err := command(program, args...)
 	if err != nil {
 		return err
 	}
+	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w\n%s", program, err, out)
 	}

@@ -76,15 +76,15 @@ func create(more []string) (*Server, error) {
 }
 
 // Reinstall replaces the server with an empty one on the same port. The new server has its own system identifier, whereas the
-// servers of [Start] are copies of one template and share theirs.
-func (s *Server) Reinstall() error {
+// servers of [Start] are copies of one template and share theirs. more is as for Start.
+func (s *Server) Reinstall(more ...string) error {
 	if err := s.remove(); err != nil {
 		return err
 	}
 	if err := initdb(s.data); err != nil {
 		return err
 	}
-	if err := s.configure(settings + systemSettings); err != nil {
+	if err := s.configure(settings + systemSettings + strings.Join(more, "\n")); err != nil {
 		return err
 	}
 	return s.Up()
