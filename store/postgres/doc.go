@@ -35,7 +35,7 @@
 //
 // If the connection string lists several hosts, the Store compares them, uses the primary, and follows a failover. If
 // two hosts are independent primaries that can both commit (a split brain), it grants nothing until one of them is
-// gone. It refuses an unrelated server or an earlier timeline, unless the cluster has evidently been rebuilt or restored.
+// gone. It follows an upgrade or a restore without a restart, at the latest after five minutes.
 //
 // By default, PostgreSQL replicates asynchronously. A failover can then lose a granted lock, so that two processes hold
 // it for a while, and can set the fencing tokens back. To prevent two holders, use a synchronous quorum, or list all
