@@ -44,7 +44,7 @@ func TestAdopt(t *testing.T) {
 	bubble(t, "exactly one of many callers succeeds, although all have seen the handle's row", func(t *testing.T) {
 		r := newRig(t)
 		h := mustDetach(t, r.healthy(three()), time.Hour)
-		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Before: func() { time.Sleep(time.Millisecond) }})
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Name: "a", Before: func() { time.Sleep(time.Millisecond) }})
 		var adopted atomic.Int32
 		var all sync.WaitGroup
 		for range 10 {

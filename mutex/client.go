@@ -53,6 +53,7 @@ type Client struct {
 	renewedAt  atomic.Int64 // when the last renewal succeeded, in Unix nanoseconds, or zero if none has
 
 	finished   atomic.Bool        // set when Close has stopped waiting
+	open       context.Context    // canceled by cancelOpen
 	closing    <-chan struct{}    // closed by cancelOpen
 	cancelOpen context.CancelFunc // tells the cleaner that Close has begun
 
@@ -95,7 +96,7 @@ func newClient(st store.Store, cfg Config, read func() clock.Instant) (*Client, 
 		sets: map[string]*setQueue{},
 	}
 	open, cancel := context.WithCancel(context.Background())
-	c.closing = open.Done()
+	c.open, c.closing = open, open.Done()
 	c.cancelOpen, c.cleaner = cancel, tenure.NewCleaner(open, func(repair func()) {
 		if !c.finished.Load() {
 			c.tasks.start(repair)

@@ -8,8 +8,8 @@ import (
 
 	"github.com/aaravsoft/leasehold/guard"
 	"github.com/aaravsoft/leasehold/internal/handle"
-	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/internal/link"
+	"github.com/aaravsoft/leasehold/internal/tenure"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -29,8 +29,8 @@ import (
 // After any other error the guard is unlocked, and the client releases the lock. A borrowed lock goes back to its old
 // handle instead, although it may have been freed if the error matches [ErrUnclear]. The error is [ErrLost] if the lock
 // was lost before, and [ErrUnavailable] if the store or its replicas did not confirm the change. Detach takes no
-// context, because callers would pass the one that it cancels. It retries for five seconds, and waits for replicas like
-// Lock.
+// context, because callers would pass the one that it cancels. It retries like Unlock, for at most five seconds, and
+// waits for replicas like Lock.
 func (c *Client) Detach(g *Guard, d time.Duration) (Handle, error) {
 	if g == nil {
 		return "", fmt.Errorf("mutex: detach: %w guard: it is nil", ErrInvalid)
@@ -82,104 +82,48 @@ func (c *Client) prepareDetach(g *Guard, request *detachment) error {
 	return fmt.Errorf("%w guard: it is already unlocked or detached", ErrInvalid)
 }
 
-// passToHandle is the step of Unlock that gives the row to a handle instead of deleting it. It reports false if the lock is
-// neither being detached nor borrowed. The guard's context is canceled already.
-func (h *heldLock) passToHandle(within time.Duration) (passed bool, err error) {
-	request := h.detachment.Swap(&tooLateToDetach)
-	switch {
-	case request != nil && h.control.State().Loss == nil:
-		request.handle, err = h.detachFor(request.duration, within)
-	case h.lender != nil:
-		err = h.returnToLender(within)
-	default:
-		return false, nil
-	}
-	return true, err
-}
-
 // tooLateToDetach makes a Detach fail that comes after Unlock has decided what to do with the row.
 var tooLateToDetach detachment
 
-// detachFor gives the row to a new handle. If that fails, it does what Unlock would have done.
-func (h *heldLock) detachFor(d, within time.Duration) (Handle, error) {
-	c, ctx := h.client, context.Background()
-	t := c.cfg.timing(h.ttl)
-	attempts := takeovers{client: c, timeout: c.briefAfterClose(t.attempt())}
-	// Each attempt has its own handle, so the handle that the caller gets has no statement that could still be applied.
-	handles := map[string]handle.Handle{}
-	row, err := h.passRow(ctx, &attempts, func() (string, time.Duration) {
-		next := handle.New(h.name(), d)
-		owner := next.NewDetachedOwner()
-		handles[owner] = next
-		return owner, next.Duration
+// passToHandle is the step of Unlock that gives the row to a new handle instead of deleting it. If that fails, it does what
+// Unlock would have done. The guard's context is canceled already.
+func (h *heldLock) passToHandle(request *detachment, within time.Duration) error {
+	c, ctx, own := h.client, context.Background(), h.tenure.Claim()
+	k := c.newHandleCall(handle.New(own.Name, request.duration), h.ttl, within)
+	next := k.newTenure(store.Claim{Name: own.Name, Owner: k.handle.NewDetachedOwner(c.cfg.Instance), TTL: k.handle.Duration, Metadata: own.Metadata})
+	next.Predecessor = h.tenure
+
+	var row store.Lease
+	mayHavePassed := false
+	err := retry(ctx, nil, k.timeLeft, func(bool) (err error) {
+		res := k.takeOver(ctx, next, own.Owner)
+		mayHavePassed = mayHavePassed || res.Err == nil || errors.Is(res.Err, ErrUnclear)
+		if row = res.Lease; res.Kind != tenure.Refused {
+			return res.Err
+		}
+		// All attempts have the same owner ID, so this renewal succeeds if an earlier one was applied.
+		if row, err = k.renew(ctx, next.Claim().Owner); !errors.Is(err, ErrLost) {
+			return err
+		}
+		if loss := store.Lost(own, row); loss != nil {
+			return &LostError{Name: own.Name, Owner: own.Owner, Reason: guard.ReasonFor(own.Owner, row), Err: loss}
+		}
+		return res.Err
 	})
 	if err == nil {
-		err = c.awaitReplicas(ctx, row, t)
+		err = k.awaitReplicas(ctx, row, k.timing.confirm)
 	}
 	if err == nil {
 		h.tenure.Gone()
-		return Handle(handles[row.Owner].Encode()), nil
-	}
-	// End the guard's row first. After that no delayed attempt can be applied, so the cleanup of the attempts is final.
-	if h.lender != nil {
-		_ = h.returnToLender(within / 2) // the caller gets the error of the detachment
-	} else {
-		_, releaseErr := h.tenure.Release(within/2, 0)
-		c.cleaner.Adopt(h.tenure, releaseErr)
-	}
-	attempts.cleanUp()
-	if len(attempts.written) > 0 {
-		err = outcomeUnknown("detach", err)
-	}
-	return "", err
-}
-
-// returnToLender gives the row of a borrowed lock back to its handle. If that fails, the row must not be deleted: it
-// returns to the handle by itself when the guard's TTL is over. For the same reason there is no need to wait for replicas.
-func (h *heldLock) returnToLender(within time.Duration) error {
-	c, lender := h.client, h.lender
-	ctx, cancel := context.WithTimeout(context.Background(), within)
-	defer cancel()
-	attempts := takeovers{client: c, timeout: max(within/3, limits.MinRelease)} // This leaves time to get past a dead connection.
-	row, err := h.passRow(ctx, &attempts, func() (string, time.Duration) { return lender.NewDetachedOwner(), lender.Duration })
-	if row.Owner == store.BrokenOwner(h.tenure.Claim().Owner) { // The work has stopped, so the broken row can go.
-		_, releaseErr := h.tenure.Release(within/2, 0)
-		c.cleaner.Adopt(h.tenure, releaseErr)
-		return err
-	}
-	h.tenure.Gone()
-	switch {
-	case err == nil || len(attempts.written) == 0:
-		return err
-	case errors.Is(err, ErrLost): // An attempt without a response has succeeded, and the next user of the handle was quick.
+		request.handle = Handle(k.handle.Encode())
 		return nil
 	}
-	return outcomeUnknown("release", err)
-}
-
-// passRow replaces the owner of the guard's row with one from next, and retries while the store is unavailable. It returns
-// the row as it was last seen.
-func (h *heldLock) passRow(ctx context.Context, attempts *takeovers, next func() (owner string, ttl time.Duration)) (row store.Lease, err error) {
-	c, own := h.client, h.tenure.Claim()
-	patience := whileUnavailable(c.briefAfterClose(handlePatience))
-	err = retry(ctx, nil, patience, func() error {
-		claim := store.Claim{Name: own.Name, Metadata: own.Metadata}
-		claim.Owner, claim.TTL = next()
-		_, a := attempts.try(ctx, own.Owner, claim)
-		if row = a.Lease; !errors.Is(a.Err, ErrUnavailable) {
-			return a.Err
-		}
-		var err error
-		if row, err = c.currentRow(ctx, own.Name, attempts.timeout); err != nil {
-			return a.Err
-		}
-		if attempts.wrote(row) {
-			return nil
-		}
-		if loss := store.Lost(own, row); loss != nil {
-			return &LostError{Reason: guard.ReasonFor(own.Owner, row), Err: loss}
-		}
-		return a.Err
-	})
-	return row, err
+	_, releaseErr := h.tenure.Release(c.releaseLimit(0), 0)
+	c.cleaner.Adopt(h.tenure, releaseErr)
+	k.cleanUp(next)
+	// A wrong configuration keeps its class, unless the caller needs to know that an older handle may have ended.
+	if mayHavePassed && (h.tenure.Heir != nil || !errors.Is(err, ErrMisconfigured)) {
+		return outcomeUnknown("detach", err)
+	}
+	return err
 }

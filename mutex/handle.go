@@ -4,23 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/backoff"
 	"github.com/aaravsoft/leasehold/internal/call"
-	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/internal/handle"
-	"github.com/aaravsoft/leasehold/internal/link"
 	"github.com/aaravsoft/leasehold/internal/progress"
-	"github.com/aaravsoft/leasehold/internal/replicas"
+	"github.com/aaravsoft/leasehold/internal/tenure"
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// This file has the calls that use a handle without getting a guard, and what all calls with a handle share. detach.go
-// moves a lock from a guard to a handle, and adopt.go moves it back.
-//
-// Each call reads the row, checks that the row belongs to the handle, and then sends a statement for exactly the owner
-// that it has read. If the row has changed in between, the statement has no effect, and the call reads the row again.
+// This file has the calls that use a handle without getting a guard. detach.go moves a lock from a guard to a handle,
+// adopt.go moves it back, and handlecall.go has the requests that all of them share.
 
 // Handle stands for a lock that is held without a guard, so that the lock can move to another process. [Client.Detach]
 // returns it. Any client of the same table can pass it to [Client.Extend], [Client.Release], [Client.Adopt] and
@@ -49,37 +44,29 @@ func (h Handle) Name() (string, error) {
 // [ErrUnavailable]. It is safe to call Extend again after any error.
 func (c *Client) Extend(ctx context.Context, h Handle) error {
 	return c.withHandle(ctx, "extend", h, func(h handle.Handle) error {
-		t := c.cfg.timing(c.cfg.TTL)
-		patience := handlePatience
-		if c.replicas != nil {
-			patience += t.confirm
-		}
-		brief := t
-		brief.confirm = time.Second / 2
+		k := c.newHandleCall(h, c.cfg.TTL, handleLimit)
+		confirm := time.Second / 2
 		var until time.Time // The expiry that the call promises, by the database's clock.
-		return retry(ctx, c.closing, whileUnavailable(patience), func() error {
-			row, err := c.currentRow(ctx, h.Name, t.attempt())
+		return retry(ctx, c.closing, k.timeLeft, func(first bool) error {
+			row, err := k.findRow(ctx, first, func(store.Lease) bool { return false })
 			if err == nil {
 				err = handleLoss(h, row)
 			}
 			if err != nil {
 				return err
 			}
-			if until.IsZero() {
-				until = row.Expires.Add(h.Duration - row.Left)
-			}
-			// Every renewal of this owner asks for the same TTL, so a delayed one cannot shorten the row. The row of a
-			// live borrower has more time left than that, and is not touched.
-			if row.Expires.Before(until) && row.Left <= h.Duration {
-				claim := store.Claim{Name: h.Name, Owner: row.Owner, TTL: h.Duration}
-				if err := soleError(c.calls.Renew(ctx, t.attempt(), []store.Claim{claim}, nil)); err != nil {
-					return retryIfLost("renew", err)
+			if !h.InUse(row) { // The row of a live borrower lasts longer already, and a renewal could shorten it.
+				if row, err = k.renew(ctx, row.Owner); err != nil {
+					return retryIfLost(err)
 				}
+			}
+			if until.IsZero() {
+				until = row.Expires.Add(min(h.Duration-row.Left, 0))
 			}
 			// A borrower may give the row another owner, and then the replicas never show this one. So the first waits
 			// for them are short, and the row is read again after each.
-			brief.confirm = min(2*brief.confirm, t.confirm)
-			return c.awaitReplicas(ctx, store.Lease{Name: h.Name, Owner: row.Owner, Expires: until}, brief)
+			confirm = min(2*confirm, k.timing.confirm)
+			return k.awaitReplicas(ctx, store.Lease{Name: h.Name, Owner: row.Owner, Expires: until}, confirm)
 		})
 	})
 }
@@ -90,33 +77,44 @@ func (c *Client) Extend(ctx context.Context, h Handle) error {
 // can ignore that error. Release never touches the row of another holder. While a guard has borrowed the lock, the error
 // is [ErrHeld], because that guard's work may still be running. If the store is unavailable, Release retries for five
 // seconds, and then returns [ErrUnavailable]. It is safe to call Release again after any error.
+//
+// If Release returns nil, no call has adopted the lock. If a response is lost and the row is gone afterwards, the error
+// matches [ErrUnclear], because a worker may have adopted the lock in between. Like Unlock, Release does not wait until
+// replicas show the release, so a failover that loses commits can make the handle valid again.
 func (c *Client) Release(ctx context.Context, h Handle) error {
 	return c.withHandle(ctx, "release", h, func(h handle.Handle) error {
-		t := c.cfg.timing(c.cfg.TTL)
-		mayBeDeleted := false // An earlier attempt found the lock held, and its outcome is unknown.
-		err := retry(ctx, c.closing, whileUnavailable(handlePatience), func() error {
-			row, err := c.currentRow(ctx, h.Name, t.attempt())
-			if err != nil {
-				return err
-			}
+		k := c.newHandleCall(h, c.cfg.TTL, handleLimit)
+		var mayBeDeleted bool   // a statement for the valid row has had no response
+		var deleted atomic.Bool // such a statement has succeeded late
+		err := retry(ctx, c.closing, k.timeLeft, func(first bool) error {
+			row, err := k.findRow(ctx, first, h.InUse)
 			loss := handleLoss(h, row)
 			switch {
+			case err != nil:
+				return err
 			case h.InUse(row):
-				mayBeDeleted = false // The row has a new owner, so an earlier attempt can no longer delete it.
 				return &HeldError{Lease: row}
-			case (!h.Owns(row) || row.Left <= 0) && mayBeDeleted:
-				return nil
 			case !h.Owns(row) || row.Left <= 0:
 				return loss
 			}
 			// As in Unlock, a broken row is deleted too, because its holder has now stopped.
-			if err := soleError(c.calls.Release(ctx, t.attempt(), []store.Claim{{Name: h.Name, Owner: row.Owner}}, nil)); err != nil {
+			_, err = k.send(func(timeout time.Duration) (store.Lease, error) {
+				return call.Only(c.calls.Release(ctx, timeout, []store.Claim{{Name: h.Name, Owner: row.Owner}}, func(late []store.Result, err error) {
+					if _, err := call.Only(late, err); err == nil && loss == nil {
+						deleted.Store(true)
+					}
+				}))
+			})
+			if err != nil {
 				mayBeDeleted = mayBeDeleted || loss == nil && errors.Is(err, ErrUnclear)
-				return retryIfLost("release", err)
+				return retryIfLost(err)
 			}
 			return loss
 		})
-		if mayBeDeleted {
+		switch {
+		case deleted.Load():
+			return nil
+		case mayBeDeleted && !errors.Is(err, ErrHeld): // A borrower's row has a new owner, which no earlier statement matches.
 			return outcomeUnknown("release", err)
 		}
 		return err
@@ -163,19 +161,6 @@ func (c *Client) isClosing() bool {
 	}
 }
 
-// currentRow returns the row of a name, or the zero Lease if the name has no row.
-func (c *Client) currentRow(ctx context.Context, name string, timeout time.Duration) (store.Lease, error) {
-	inspector, _ := store.As[store.Inspector](c.store)
-	row, err := c.calls.Get(link.WithLatest(ctx), timeout, inspector, name)
-	switch down, _ := errors.AsType[*UnavailableError](err); {
-	case errors.Is(err, store.ErrNotFound):
-		return store.Lease{}, nil
-	case down != nil && down.Unclear: // A read changes nothing, so it must not make the caller's outcome unknown.
-		return store.Lease{}, &UnavailableError{Op: down.Op, Busy: down.Busy, RetryAfter: down.RetryAfter, Err: down.Err}
-	}
-	return row, err
-}
-
 // handleLoss returns nil if the row shows that the handle holds its lock. Otherwise it returns an error of class ErrLost.
 func handleLoss(h handle.Handle, row store.Lease) error {
 	const causes = "it has expired, was released or adopted, or belongs to another table"
@@ -192,81 +177,11 @@ func handleLoss(h handle.Handle, row store.Lease) error {
 	return nil
 }
 
-// awaitReplicas waits until every replica shows the owner of a row until at least its expiry.
-func (c *Client) awaitReplicas(ctx context.Context, row store.Lease, t timing) error {
-	if c.replicas == nil {
-		return nil
-	}
-	row.Left = 0 // For a Confirmer, this marks a check that must not delay the checks of held locks.
-	return c.replicas.Await(ctx, replicas.Grant{Lease: row, Sent: c.clk.Now(), Limit: t.confirm, Check: t.attempt()}, func(error) {})
-}
-
-// handlePatience is how long a call with a handle retries after its first failure. It is as long as an Unlock retries.
-const handlePatience = 5 * time.Second
-
-// whileUnavailable returns a policy for [retry] that waits out an outage for the given time.
-func whileUnavailable(patience time.Duration) func(error) time.Duration {
-	var failed time.Time
-	return func(err error) time.Duration {
-		if !errors.Is(err, ErrUnavailable) {
-			return 0
-		}
-		if failed.IsZero() {
-			failed = time.Now()
-		}
-		return patience - time.Since(failed)
-	}
-}
-
-// retry calls attempt until it succeeds, with exponential backoff. After each error, timeLeft says for how much longer the
-// error is worth retrying. retry also gives up when ctx is canceled or closing is closed.
-func retry(ctx context.Context, closing <-chan struct{}, timeLeft func(error) time.Duration, attempt func() error) error {
-	for n := 0; ; n++ {
-		err := attempt()
-		if err == nil {
-			return nil
-		}
-		left := timeLeft(err)
-		if left <= 0 {
-			return err
-		}
-		select {
-		case <-time.After(min(max(backoff.Jitter(backoff.Retries.Delay(n)), call.RetryAfter(err)), left)):
-		case <-closing:
-			return fmt.Errorf("%w: %w", ErrClosed, errwrap.WithoutClass(err))
-		case <-ctx.Done():
-			if errors.Is(err, ctx.Err()) {
-				return err
-			}
-			return fmt.Errorf("%w: %w", errwrap.ContextError(ctx), err)
-		}
-	}
-}
-
-var errRowInUse = errors.New("another session has locked or changed the row")
-
-// retryIfLost turns the loss of one owner into an error that is retried. The handle may still hold the lock under its next
-// owner, and only another read of the row can tell.
-func retryIfLost(op string, err error) error {
+// retryIfLost turns the loss of one owner into an error that is retried, because the handle may still hold the lock under
+// its next owner.
+func retryIfLost(err error) error {
 	if errors.Is(err, ErrLost) {
-		return &UnavailableError{Op: op, Busy: true, Err: errRowInUse}
+		return tenure.ErrRowChanged
 	}
 	return err
-}
-
-// outcomeUnknown adds ErrUnclear to the last error of a call, because an earlier statement of the call may have been
-// applied. A loss and a wrong configuration keep their class.
-func outcomeUnknown(op string, err error) error {
-	if err == nil || errors.Is(err, ErrUnclear) || errors.Is(err, ErrLost) || errors.Is(err, ErrMisconfigured) {
-		return err
-	}
-	return &UnavailableError{Op: op, Unclear: true, Err: errwrap.WithoutClass(err)}
-}
-
-// soleError returns the error of a batch with one claim.
-func soleError(results []store.Result, err error) error {
-	if err != nil {
-		return err
-	}
-	return results[0].Err
 }

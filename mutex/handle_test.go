@@ -50,10 +50,13 @@ func TestAHandleThatHasEndedChangesNothing(t *testing.T) {
 			other := r.healthy(three())
 			h := mustDetach(t, other, time.Minute)
 			end(t, r, other, h)
+			synctest.Wait()
+			before := r.liveRows()
 			for op, call := range handleCalls(r.client(three())) {
 				require.ErrorIs(t, call(t.Context(), h), ErrLost, op)
 			}
-			assert.Zero(t, r.faults.Calls(faultstore.All))
+			assert.Equal(t, before, r.liveRows())
+			assert.Zero(t, r.faults.Claims(faultstore.Acquire, "a"))
 		})
 	}
 	bubble(t, "broken: only Release deletes what the operator has left", func(t *testing.T) {
@@ -148,12 +151,14 @@ func TestExtend(t *testing.T) {
 }
 
 func TestReleaseOfAHandle(t *testing.T) {
-	bubble(t, "a lost response is no loss", func(t *testing.T) {
+	bubble(t, "after a lost response, a missing row proves nothing", func(t *testing.T) {
 		r := newRig(t)
 		c := r.client(three())
 		h := mustDetach(t, c, time.Hour)
 		r.faults.Add(faultstore.Fault{Ops: faultstore.Release, Lose: unclearError(errDown), Times: 1})
-		require.NoError(t, c.Release(t.Context(), h))
+		err := c.Release(t.Context(), h)
+		require.ErrorIs(t, err, ErrUnclear)
+		require.NotErrorIs(t, err, ErrLost)
 		assert.Zero(t, r.timeLeftOn("a"))
 	})
 	bubble(t, "a delayed statement does not delete the row of a later borrower", func(t *testing.T) {

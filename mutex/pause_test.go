@@ -225,7 +225,7 @@ func TestPauseDuringAResumeKeepsItsMark(t *testing.T) {
 		other := r.healthy(three())
 		require.NoError(t, other.Do(t.Context(), "job", works(0, nil), WithMinHold(time.Hour)))
 		require.NoError(t, other.Pause(t.Context(), "job", 24*time.Hour, "first"))
-		removesMark := func(c store.Claim) bool { return c.Name == "job" && c.Metadata == "" }
+		removesMark := func(c store.Claim) bool { return c.Name == "job" && store.IsFinished(c.Owner) && c.Metadata == "" }
 		c := r.on(r.failing(1, removesMark, func(apply func()) error {
 			err := other.Pause(t.Context(), "job", 90*time.Minute, "second")
 			apply()

@@ -4,7 +4,7 @@
 // lock was detached, and a random secret. The table needs no further column, because the handle's ID, which is a hash of
 // those three values, is part of the row's owner:
 //
-//	detached/<ID>/<nonce>             no guard has the lock
+//	detached/<ID>/<instance>/<nonce>  no guard has the lock; the instance has detached it, and may be missing
 //	borrowed/<ID>/<instance>/<nonce>  a guard has the lock, and will give it back to the handle
 //
 // Every change of state writes an owner with a new nonce, so a delayed statement for an earlier owner matches no row.

@@ -25,7 +25,7 @@ func TestEveryValidHandleIsAccepted(t *testing.T) {
 		for _, d := range []time.Duration{MinDuration, time.Second + time.Nanosecond, MaxDuration} {
 			h := New(name, d)
 			assert.Regexp(t, `^lh1_[A-Za-z0-9_-]+$`, h.Encode())
-			parsed, err := Parse(" \t\u00a0" + h.Encode() + "\r\n")
+			parsed, err := Parse("\ufeff \t\u00a0" + h.Encode() + "\r\n")
 			require.NoError(t, err)
 			assert.Equal(t, h, parsed)
 		}
@@ -71,7 +71,7 @@ func TestEveryTruncationAndTypoIsNoticed(t *testing.T) {
 
 func TestAnEditedHandleOwnsNothing(t *testing.T) {
 	h := New("deploy", time.Hour)
-	row := store.Lease{Owner: h.NewDetachedOwner()}
+	row := store.Lease{Owner: h.NewDetachedOwner("web1")}
 	longer, renamed := h, h
 	longer.Duration, renamed.Name = MaxDuration, "Deploy"
 	assert.True(t, h.Owns(row))
@@ -92,7 +92,7 @@ func TestOwnersSurviveABreak(t *testing.T) {
 func TestInUse(t *testing.T) {
 	h := New("deploy", time.Hour)
 	assert.False(t, h.InUse(store.Lease{Owner: h.NewBorrowedOwner("web1"), Left: time.Hour}))
-	assert.False(t, h.InUse(store.Lease{Owner: h.NewDetachedOwner(), Left: 2 * time.Hour}), "the clock was set back")
+	assert.False(t, h.InUse(store.Lease{Owner: h.NewDetachedOwner("web1"), Left: 2 * time.Hour}), "the clock was set back")
 }
 
 func TestOwnersForPeople(t *testing.T) {

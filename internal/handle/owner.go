@@ -57,15 +57,31 @@ func (h Handle) ownerPrefix(state string) string {
 	return state + "/" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:idBytes]))
 }
 
-// NewDetachedOwner returns a new owner ID for the row while no guard has the lock.
-func (h Handle) NewDetachedOwner() string { return store.NewOwner(h.ownerPrefix(detached)) }
+// NewDetachedOwner returns a new owner ID for the row of a lock that the given instance detaches.
+func (h Handle) NewDetachedOwner(instance string) string { return h.newOwner(detached, instance) }
 
 // NewBorrowedOwner returns a new owner ID for the row while a guard of the given instance has borrowed the lock.
-func (h Handle) NewBorrowedOwner(instance string) string {
+func (h Handle) NewBorrowedOwner(instance string) string { return h.newOwner(borrowed, instance) }
+
+// NewReturnedOwner returns a new owner ID for the row that a borrower gives back. previous is the owner from which it has
+// borrowed the row. If that owner says who has detached the lock, so does the new one.
+func (h Handle) NewReturnedOwner(previous string) string {
+	if KindOf(previous) == Detached {
+		return store.NewOwner(previous[:strings.LastIndex(previous, "/")])
+	}
+	return store.NewOwner(h.ownerPrefix(detached))
+}
+
+func (h Handle) newOwner(state, instance string) string {
 	// Shorten the instance, so that the owner has room for the prefix of a Break, which would otherwise cut off the ID.
 	const maxInstance = 72
 	instance = strings.ToValidUTF8(instance[:min(len(instance), maxInstance)], "")
-	return store.NewOwner(h.ownerPrefix(borrowed) + "/" + instance)
+	return store.NewOwner(h.ownerPrefix(state) + "/" + instance)
+}
+
+// IsIdle reports whether the handle holds a live row that no guard has borrowed.
+func (h Handle) IsIdle(row store.Lease) bool {
+	return row.Left > 0 && KindOf(row.Owner) == Detached && h.Owns(row)
 }
 
 // Owns reports whether a row belongs to the handle. The row may have expired, or an operator may have broken it.

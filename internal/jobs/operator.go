@@ -15,7 +15,6 @@ import (
 	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/link"
 	"github.com/aaravsoft/leasehold/internal/replicas"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -268,26 +267,14 @@ func (o *Operator) acquire(ctx context.Context, c store.Claim) (store.Lease, err
 }
 
 func (o *Operator) renew(ctx context.Context, c store.Claim) (store.Lease, error) {
-	return only(o.calls.Renew(ctx, o.limit, []store.Claim{c}, nil))
+	return call.Only(o.calls.Renew(ctx, o.limit, []store.Claim{c}, nil))
 }
 
 func (o *Operator) release(ctx context.Context, c store.Claim) (store.Lease, error) {
-	return only(o.calls.Release(ctx, o.limit, []store.Claim{c}, nil))
+	return call.Only(o.calls.Release(ctx, o.limit, []store.Claim{c}, nil))
 }
 
 // get returns the zero Lease if the name has no row.
 func (o *Operator) get(ctx context.Context, name string) (store.Lease, error) {
-	row, err := o.calls.Get(link.WithLatest(ctx), o.limit, o.store, name)
-	if errors.Is(err, store.ErrNotFound) {
-		return store.Lease{}, nil
-	}
-	return row, err
-}
-
-// only returns the result of a batch that has one claim.
-func only(results []store.Result, err error) (store.Lease, error) {
-	if err != nil {
-		return store.Lease{}, err
-	}
-	return results[0].Lease, results[0].Err
+	return o.calls.PrimaryRow(ctx, o.limit, name)
 }

@@ -61,7 +61,12 @@ func (t *Tenure) Acquire(ctx context.Context, waits bool, waited time.Duration) 
 	}
 	claim := t.claim
 	claim.Waits, claim.Waited = waits, waited
-	return t.send(ctx, claim)
+	return t.send(ctx, t.limit, claim)
+}
+
+// AcquireWithin sends one Acquire with its own timeout. The claim does not wait in line.
+func (t *Tenure) AcquireWithin(ctx context.Context, timeout time.Duration) Result {
+	return t.send(ctx, timeout, t.claim)
 }
 
 // Start is like [Tenure.Acquire], but returns at once, with a function that cancels the attempt. It calls done with the
@@ -83,9 +88,9 @@ func (t *Tenure) Start(waits bool, waited time.Duration, done func(Result)) (can
 }
 
 // send sends one Acquire, and waits for its result.
-func (t *Tenure) send(ctx context.Context, claim store.Claim) Result {
+func (t *Tenure) send(ctx context.Context, timeout time.Duration, claim store.Claim) Result {
 	r := t.newRequest(claim.Waits)
-	return r.finish(t.calls.Acquire(ctx, t.limit, claim, r.Late))
+	return r.finish(t.calls.Acquire(ctx, timeout, claim, r.Late))
 }
 
 // request is one Acquire that was sent to the store. It is the [call.Receiver] of that call.

@@ -60,14 +60,14 @@ func (c *Cleaner) Adopt(t *Tenure, why error) {
 	defer c.mu.Unlock()
 	now, checked := time.Now(), 0
 	for owner, old := range c.orphans {
-		if now.After(old.expires.Add(old.tenure.claim.TTL)) {
+		if now.After(old.expires.Add(old.tenure.blocksFor())) {
 			delete(c.orphans, owner)
 		}
 		if checked++; checked == 8 { // only a few at a time, because there can be thousands after an outage
 			break
 		}
 	}
-	c.orphans[t.claim.Owner] = &orphan{t, why, now.Add(t.claim.TTL)}
+	c.orphans[t.claim.Owner] = &orphan{t, why, now.Add(t.blocksFor())}
 	if t.current().release != settled && !c.repairing {
 		c.repairing = true
 		c.start(c.repair)
@@ -100,12 +100,12 @@ func (c *Cleaner) Has(owner string) bool {
 }
 
 // Deletes reports whether an owner is an orphan whose row the cleaner wants to delete. That is not the case for a row
-// that keeps a minimum hold.
+// that keeps a minimum hold, or that goes back to a handle.
 func (c *Cleaner) Deletes(owner string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	o := c.orphans[owner]
-	return o != nil && o.tenure.hold == 0
+	return o != nil && o.tenure.hold == 0 && o.tenure.Heir == nil
 }
 
 var errNoResponse = errors.New("no response yet")

@@ -2,7 +2,10 @@ package tenure
 
 import (
 	"context"
+	"errors"
 	"time"
+
+	"github.com/aaravsoft/leasehold/store"
 )
 
 // beforeAllWaiters is how long a takeover claims to have waited. A store refuses to hand off a row if the next waiter has
@@ -14,8 +17,41 @@ const beforeAllWaiters = 50 * 365 * 24 * time.Hour
 // [store.Passer]. Unlike an ordinary Acquire, the statement never creates a row, however late it is applied.
 //
 // A refusal does not say why: the predecessor may be gone, or another session may have locked its row for a moment.
-func (t *Tenure) TakeOver(ctx context.Context, predecessor string) Result {
+func (t *Tenure) TakeOver(ctx context.Context, timeout time.Duration, predecessor string) Result {
 	claim := t.claim
 	claim.Predecessor, claim.Waited = predecessor, beforeAllWaiters
-	return t.send(ctx, claim)
+	return t.send(ctx, timeout, claim)
+}
+
+// ErrRowChanged means that a statement for the row of a handle had no effect, and that another attempt may succeed.
+var ErrRowChanged error = &store.UnavailableError{Busy: true, Err: errors.New("another session has locked or changed the row")}
+
+// passToHeir hands the row off to the heir, and returns what a Release of the row would have returned.
+func (t *Tenure) passToHeir(ctx context.Context, end time.Time, late lateFunc) ([]store.Result, error) {
+	claim := *t.Heir
+	claim.Predecessor, claim.Waited = t.claim.Owner, beforeAllWaiters
+	row, err := t.calls.Acquire(ctx, time.Until(end), claim, func(row store.Lease, err error) {
+		if late != nil {
+			late([]store.Result{{Lease: row}}, err)
+		}
+	})
+	if !errors.Is(err, store.ErrHeld) {
+		return []store.Result{{Lease: row}}, err
+	}
+	if row, err = t.calls.PrimaryRow(ctx, time.Until(end), claim.Name); err != nil || row.Owner == claim.Owner {
+		return []store.Result{{Lease: row}}, err
+	}
+	if loss := store.Lost(t.claim, row); loss != nil {
+		return []store.Result{{Lease: row, Err: loss}}, nil
+	}
+	return nil, ErrRowChanged
+}
+
+// blocksFor returns how long the row keeps others waiting if it is not released. A borrowed row returns to its handle by
+// itself when only the handle's duration is left.
+func (t *Tenure) blocksFor() time.Duration {
+	if t.Heir != nil {
+		return t.claim.TTL - t.Heir.TTL
+	}
+	return t.claim.TTL
 }

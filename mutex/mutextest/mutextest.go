@@ -83,7 +83,8 @@ func (k *Kit) Hold(name string) (release func()) {
 // Lose takes the named lock away from the client. By the time Lose returns, the guard's context has been canceled with
 // a [*mutex.LostError], its Fence fails, and the name is free. The test fails if the client does not hold the name.
 //
-// To lose a lock in the middle of the work, call Lose from a fake that the work calls.
+// To lose a lock in the middle of the work, call Lose from a fake that the work calls. If the lock is detached, its
+// handle gets [mutex.ErrLost] from then on.
 func (k *Kit) Lose(name string) {
 	k.t.Helper()
 	ctx := context.Background()

@@ -138,3 +138,17 @@ func TestMistakesFailTheTest(t *testing.T) {
 }
 
 func TestTheExample(t *testing.T) { synctest.Test(t, testPay) }
+
+func TestHandles(t *testing.T) {
+	kit := mutextest.New(t, mutex.Config{})
+	g, err := kit.Client.Lock(t.Context(), "a")
+	require.NoError(t, err)
+	h, err := kit.Client.Detach(g, time.Hour)
+	require.NoError(t, err)
+	g, err = kit.Client.Borrow(t.Context(), h)
+	require.NoError(t, err)
+	require.NoError(t, g.Unlock())
+	require.NoError(t, kit.Client.Extend(t.Context(), h))
+	kit.Lose("a")
+	require.ErrorIs(t, kit.Client.Release(t.Context(), h), mutex.ErrLost)
+}

@@ -22,6 +22,9 @@ type faulty struct {
 // ReportLosses implements [loss.Reporter].
 func (f *faulty) ReportLosses(to loss.Report) { f.report = to }
 
+// Passes implements [store.Passer], which handles need.
+func (f *faulty) Passes(st store.Store) bool { return st == f }
+
 var errOutage = &store.UnavailableError{Err: errors.New("outage simulated by mutextest")}
 
 func unlessDown[In, Out any](ctx context.Context, f *faulty, call func(context.Context, In) (Out, error), in In) (out Out, _ error) {

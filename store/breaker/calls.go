@@ -4,16 +4,28 @@ import (
 	"context"
 
 	"github.com/aaravsoft/leasehold/internal/call"
+	"github.com/aaravsoft/leasehold/internal/handle"
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// Acquire calls the Acquire method of the wrapped store. While the breaker is open, it fails at once with [ErrOpen].
+// Acquire calls the Acquire method of the wrapped store. While the breaker is open, it fails at once with [ErrOpen],
+// unless the claim gives a held lock to a handle.
 func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
-	t := s.admitAcquire()
-	if t == nil {
+	t, admitted := s.admitClaim(c)
+	if !admitted {
 		return store.Lease{}, s.refusal()
 	}
 	return observe(ctx, t, func() (store.Lease, error) { return s.inner.Acquire(ctx, c) })
+}
+
+// admitClaim decides whether an Acquire is sent. A handoff to a handle takes the place of a held lock's Release, so it is
+// always sent (the held-locks-first rule), although perhaps without a trial.
+func (s *Store) admitClaim(c store.Claim) (t *trial, admitted bool) {
+	if c.Predecessor != "" && handle.KindOf(c.Owner) == handle.Detached {
+		return s.admitHeld(), true
+	}
+	t = s.admitAcquire()
+	return t, t != nil
 }
 
 // Read calls read, which prepares an acquisition, such as the Survey method of a [store.Surveyor]. Like an acquisition,
@@ -46,12 +58,14 @@ func (s *Store) newStarter() call.Starter {
 	inner := call.StarterOf(s.inner)
 	return call.Starter{
 		Acquire: func(c *call.Acquisition) {
-			t := s.admitAcquire()
-			if t == nil {
+			t, admitted := s.admitClaim(c.Claims[0])
+			if !admitted {
 				c.Go(func(context.Context) (store.Lease, error) { return store.Lease{}, s.refusal() })
 				return
 			}
-			c.AddObserver(t)
+			if t != nil {
+				c.AddObserver(t)
+			}
 			inner.Acquire(c)
 		},
 		Release: func(c *call.Batch) {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/link"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
 	"github.com/aaravsoft/leasehold/store/internal/inspect"
@@ -77,16 +76,13 @@ func (s *Store) free(ctx context.Context, names []string) ([]string, error) {
 
 // read returns the rows of some names and their next-waiter rows, keyed by name. It does not wait for locked rows.
 func (s *Store) read(ctx context.Context, call sqlpool.Call, names []string) (map[string]store.Lease, error) {
-	rows, get := map[string]store.Lease{}, s.get
-	if link.NeedsLatest(ctx) {
-		get = s.getLatest
-	}
+	rows := map[string]store.Lease{}
 	for some := range slices.Chunk(names, store.MaxBatch) {
 		claims := make([]entry, len(some))
 		for i, name := range some {
 			claims[i].name = name
 		}
-		replies, err := hosts.Retry(func() ([]reply, error) { return s.send(ctx, call, get, claims...) })
+		replies, err := hosts.Retry(func() ([]reply, error) { return s.send(ctx, call, s.get, claims...) })
 		if err != nil {
 			return nil, err
 		}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/aaravsoft/leasehold/internal/link"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
 	"github.com/aaravsoft/leasehold/store/internal/inspect"
@@ -16,9 +15,6 @@ import (
 
 // Get implements [store.Inspector].
 func (s *Store) Get(ctx context.Context, name string) (store.Lease, error) {
-	if link.NeedsLatest(ctx) {
-		s.pool.requirePrimary()
-	}
 	return inspect.Get(ctx, name, s.get)
 }
 

@@ -1,0 +1,52 @@
+package call
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// PrimaryRow returns the row of a name as a write finds it, or the zero Lease if there is none.
+//
+// A Get may be served by a replica that is behind, for example through a proxy that balances reads. So PrimaryRow renews an
+// owner that has never existed. That statement changes nothing, but only a primary accepts it, and its result has the row.
+//
+// The same request renews the witnesses, and PrimaryRow fails unless it has committed their renewal. Without a witness, the
+// row may come from a former primary that can no longer commit.
+func (c *Calls) PrimaryRow(ctx context.Context, timeout time.Duration, name string, witnesses ...store.Claim) (store.Lease, error) {
+	// Stores adapt their pools to the TTLs that they see, so this claim has the default one.
+	nobody := store.Claim{Name: name, Owner: store.NewOwner("nobody"), TTL: 30 * time.Second}
+	results, err := c.Renew(ctx, timeout, append([]store.Claim{nobody}, witnesses...), nil)
+	if err != nil {
+		return store.Lease{}, WithoutEffect(err)
+	}
+	for i, r := range results {
+		switch lost := errors.Is(r.Err, store.ErrLost); {
+		case lost && i > 0:
+			return store.Lease{}, &store.UnavailableError{Op: "renew", Err: errWitnessGone}
+		case !lost && r.Err != nil:
+			return store.Lease{}, WithoutEffect(r.Err)
+		}
+	}
+	return results[0].Lease, nil
+}
+
+var errWitnessGone = errors.New("a row that was just written is gone, perhaps because of a failover")
+
+// WithoutEffect removes [store.ErrUnclear] from the error of a request that cannot have changed the caller's lock.
+func WithoutEffect(err error) error {
+	if down, ok := errors.AsType[*store.UnavailableError](err); ok && down.Unclear {
+		return &store.UnavailableError{Op: down.Op, Busy: down.Busy, RetryAfter: down.RetryAfter, Err: down.Err}
+	}
+	return err
+}
+
+// Only returns the result of a batch that has one claim.
+func Only(results []store.Result, err error) (store.Lease, error) {
+	if err != nil {
+		return store.Lease{}, err
+	}
+	return results[0].Lease, results[0].Err
+}
