@@ -133,10 +133,14 @@ func scriptRow(ts *testscript.TestScript, neg bool, args []string) {
 	st, err := sqlite.Open(ts.MkAbs(args[0]))
 	ts.Check(err)
 	defer st.Close()
-	_, err = st.Acquire(context.Background(), store.Claim{
-		Name: args[1], Owner: args[2], TTL: ttl, Metadata: strings.Join(args[4:], ""),
-	})
+	claim := store.Claim{Name: args[1], Owner: args[2], TTL: max(ttl, time.Minute), Metadata: strings.Join(args[4:], "")}
+	_, err = st.Acquire(context.Background(), claim)
 	ts.Check(err)
+	if ttl < claim.TTL { // After a slow commit, the sweep at the end of Acquire would have deleted such a short row.
+		claim.TTL = ttl
+		_, err = st.Renew(context.Background(), []store.Claim{claim})
+		ts.Check(err)
+	}
 }
 
 // scriptLock locks an SQLite file until the script ends: lock FILE
