@@ -166,13 +166,13 @@ func handleLoss(h handle.Handle, row store.Lease) error {
 	const causes = "it has expired, was released or adopted, or belongs to another table"
 	switch {
 	case !h.Owns(row) && row.Left > 0:
-		return fmt.Errorf("%w: the handle no longer holds the lock (%s); the holder is now %s", ErrLost, causes, row.Owner)
+		return fmt.Errorf("%w: the handle no longer holds the lock (%s); the holder is now %s", handle.ErrEnded, causes, row.Owner)
 	case !h.Owns(row):
-		return fmt.Errorf("%w: the handle no longer holds the lock (%s); the lock is free", ErrLost, causes)
+		return fmt.Errorf("%w: the handle no longer holds the lock (%s); the lock is free", handle.ErrEnded, causes)
 	case store.IsBroken(row.Owner):
-		return fmt.Errorf("%w: an operator has broken the lock", ErrLost)
+		return fmt.Errorf("%w: an operator has broken the lock", handle.ErrEnded)
 	case row.Left <= 0:
-		return fmt.Errorf("%w: the lock expired at %s", ErrLost, row.Expires.UTC().Format(time.RFC3339))
+		return fmt.Errorf("%w: the lock expired at %s", handle.ErrEnded, row.Expires.UTC().Format(time.RFC3339))
 	}
 	return nil
 }

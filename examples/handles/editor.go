@@ -4,7 +4,6 @@ package handles
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net/http"
 	"time"
@@ -76,11 +75,8 @@ func withHandle(serve func(*http.Request, mutex.Handle) error) http.HandlerFunc 
 			http.Error(w, "the header Edit-Lock has no handle for this document", http.StatusBadRequest)
 			return
 		}
-		switch err := serve(r, handle); {
-		case errors.Is(err, mutex.ErrLost):
-			http.Error(w, "the edit lock has ended; reload the document", http.StatusPreconditionFailed)
-		case err != nil:
-			mutexhttp.Error(w, r, err)
+		if err := serve(r, handle); err != nil {
+			mutexhttp.Error(w, r, err) // After a 412, the edit lock has ended, and the page must reload the document.
 		}
 	}
 }

@@ -77,6 +77,8 @@ var anyVersion = regexp.MustCompile(`^lh[0-9]{1,3}_`)
 // Parse decodes the text of a handle, and ignores white space around it and a byte order mark. Errors match [ErrMalformed].
 // They never quote the text, which may be most of a valid handle, or some other secret that was passed by mistake.
 func Parse(text string) (Handle, error) {
+	// Windows PowerShell saves text as UTF-16. A shell that reads such a file drops the zero bytes, but keeps this mark.
+	text = strings.TrimPrefix(text, "\xff\xfe")
 	text = strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
 	encoded, known := strings.CutPrefix(text, prefix)
 	switch {
@@ -111,5 +113,8 @@ func decode(encoded string) (h Handle, ok bool) {
 
 // ErrMalformed is a kind of [store.ErrInvalid]. It means that a text is not an intact handle.
 var ErrMalformed = fmt.Errorf("%w handle", store.ErrInvalid)
+
+// ErrEnded is a kind of [store.ErrLost]. It means that a handle no longer held its lock when a call tried to use it.
+var ErrEnded = fmt.Errorf("%w", store.ErrLost)
 
 func invalid(why string) error { return fmt.Errorf("%w: %s", ErrMalformed, why) }

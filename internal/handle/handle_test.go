@@ -25,9 +25,11 @@ func TestEveryValidHandleIsAccepted(t *testing.T) {
 		for _, d := range []time.Duration{MinDuration, time.Second + time.Nanosecond, MaxDuration} {
 			h := New(name, d)
 			assert.Regexp(t, `^lh1_[A-Za-z0-9_-]+$`, h.Encode())
-			parsed, err := Parse("\ufeff \t\u00a0" + h.Encode() + "\r\n")
-			require.NoError(t, err)
-			assert.Equal(t, h, parsed)
+			for _, mark := range []string{"", "\ufeff", "\xff\xfe"} {
+				parsed, err := Parse(mark + " \t\u00a0" + h.Encode() + "\r\n")
+				require.NoError(t, err)
+				assert.Equal(t, h, parsed)
+			}
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/handle"
 	"github.com/aaravsoft/leasehold/internal/progress"
 	"github.com/aaravsoft/leasehold/internal/storeclock"
 	"github.com/aaravsoft/leasehold/mutex"
@@ -25,7 +26,8 @@ func Error(w http.ResponseWriter, r *http.Request, err error) {
 //
 //	409  another holder has the lock (ErrHeld)
 //	503  an outage or overload (ErrUnavailable), a lost lock (ErrLost), shutdown (ErrClosed), or a context that is done
-//	400  the name is invalid (ErrInvalidName)
+//	400  the name is invalid (ErrInvalidName), or a handle is damaged
+//	412  a handle no longer holds its lock (ErrLost from Extend, Release, Adopt or Borrow)
 //	500  any other error
 //
 // Since an unknown error becomes a 500, handle your application's own errors first. [mutex.IsLockError] tells them
@@ -65,6 +67,8 @@ func classify(err error) (status int, retry time.Duration, level slog.Level) {
 	switch state := progress.Of(err); {
 	case state == progress.Unknown:
 		return unavailable, 0, slog.LevelError
+	case errors.Is(err, handle.ErrEnded): // Nothing is wrong with the service, and a retry cannot succeed.
+		return http.StatusPreconditionFailed, 0, slog.LevelDebug
 	case errors.Is(err, mutex.ErrLost),
 		state == progress.Started && errors.Is(err, mutex.ErrUnavailable) && !errors.Is(err, mutex.ErrOverloaded):
 		return unavailable, 0, slog.LevelWarn
@@ -78,7 +82,7 @@ func classify(err error) (status int, retry time.Duration, level slog.Level) {
 		return unavailable, time.Second, slog.LevelWarn
 	case errors.Is(err, context.DeadlineExceeded): // the work timed out; a wait that times out matches a case above
 		return unavailable, 0, slog.LevelWarn
-	case errors.Is(err, mutex.ErrInvalidName):
+	case errors.Is(err, mutex.ErrInvalidName), errors.Is(err, handle.ErrMalformed):
 		return http.StatusBadRequest, 0, slog.LevelDebug
 	}
 	return http.StatusInternalServerError, 0, slog.LevelError
