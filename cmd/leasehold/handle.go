@@ -85,7 +85,7 @@ func (a *app) newRelease() *cobra.Command {
 		Args:              handleArg,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			h, err := a.useHandle(cmd.Context(), args[0], &flags, (*mutex.Client).Release)
+			h, err := a.useHandle(cmd.Context(), args[0], &flags, releaseHandle)
 			switch held, _ := errors.AsType[*store.HeldError](err); {
 			case held != nil:
 				a.notices.Tell("not released, because a command is running under the handle: %s", display.RefusedBy(held))
@@ -109,6 +109,15 @@ func (a *app) newRelease() *cobra.Command {
 	flags.addOutput(cmd.Flags())
 	flags.addWaiting(cmd.Flags())
 	return cmd
+}
+
+// releaseHandle is Release for a cleanup step, which needs to know only that the lock has ended, and not who has ended it.
+// After a lost response, a second call establishes that, even with --try.
+func releaseHandle(c *mutex.Client, ctx context.Context, h mutex.Handle) error {
+	if err := c.Release(ctx, h); !errors.Is(err, mutex.ErrUnclear) {
+		return err
+	}
+	return c.Release(ctx, h)
 }
 
 // handleArg accepts exactly one argument. Its errors do not quote the arguments, which may be handles.

@@ -19,6 +19,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/assert"
@@ -30,6 +32,8 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/memory"
 )
 
 // TestHandlesAcrossProcesses runs the three recipes of the manual, with a new process for each step.
@@ -72,6 +76,28 @@ func TestHandlesAcrossProcesses(t *testing.T) {
 			t.Run("queued job", p.testQueuedJob)
 		})
 	}
+}
+
+// silentRelease is a store that loses the response to each release of the lock "deploy".
+type silentRelease struct{ *memory.Store }
+
+func (silentRelease) Passes(store.Store) bool { return true }
+
+func (s silentRelease) Release(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
+	results, err := s.Store.Release(ctx, claims)
+	if claims[0].Name == "deploy" {
+		return nil, &store.UnavailableError{Op: "release", Unclear: true, Err: io.EOF}
+	}
+	return results, err
+}
+
+func TestCleanupGetsPastALostResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := must(mutex.New(silentRelease{memory.New()}, mutex.Config{}))
+		defer locks.Close(t.Context())
+		h := must(locks.Detach(must(locks.Lock(t.Context(), "deploy")), time.Hour))
+		assert.ErrorIs(t, releaseHandle(locks, t.Context(), h), mutex.ErrLost, "release exits with 0 after this error")
+	})
 }
 
 // programs is the environment of processes that share a store.

@@ -120,6 +120,9 @@ func (a *app) showAsText(l, next store.Lease, history jobs.History) error {
 		add("State", "broken: free when its last holder has stopped, or when it expires")
 		add("To free it now", a.breakCommand(l, "--now"))
 	case handle.KindOf(l.Owner) == handle.Detached:
+		if _, who, known := strings.Cut(display.Instance(l.Owner), "/"); known {
+			add("Taken by", who)
+		}
 		add("State", "detached: it is held for a handle, and no process renews it")
 		add("To free it now", a.breakCommand(l, "--now"))
 	case handle.KindOf(l.Owner) == handle.Borrowed: // The row does not show the step's TTL, so the reader has to judge.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/handle"
 	"github.com/aaravsoft/leasehold/internal/humanize"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -164,7 +165,7 @@ func gauge(l store.Lease) string {
 
 func gaugeStyle(l store.Lease) string {
 	switch left := humanize.Remaining(l); {
-	case left > 0.5:
+	case left > 0.5, !expired(l) && handle.KindOf(l.Owner).HasHandle(): // The lock of a handle needs no renewals.
 		return green
 	case left > 0.25:
 		return yellow

@@ -116,3 +116,9 @@ func TestScreenFollowsTheBeginningOfAnEndlessList(t *testing.T) {
 	assert.Contains(t, w.frame(80, 24, start)[0], "over 10000 locks")
 	assert.Equal(t, "[12:00:00  000000  released by a 12:00:00  000000  taken by a]", fmt.Sprint(w.changes))
 }
+
+func TestDetachedLockDoesNotLookOverdue(t *testing.T) {
+	now := start.Add(29 * time.Second)
+	assert.Equal(t, red, gaugeStyle(at(now, "web1/1", 0, 0)))
+	assert.Equal(t, green, gaugeStyle(at(now, "detached/aaaaaaaaaaaaaaaa/web1/1", 0, 0)))
+}
