@@ -26,6 +26,8 @@ type sqlTx struct {
 	ctx    context.Context // the transaction's context; canceling it rolls the transaction back
 	cancel context.CancelFunc
 	detach func() bool // stops ctx from following work, and reports whether ctx was still live
+
+	restore string // see [link.Dialect.Restore]
 }
 
 func (t *sqlTx) Begin(work context.Context, level sql.IsolationLevel) (_ any, err error) {
@@ -34,6 +36,12 @@ func (t *sqlTx) Begin(work context.Context, level sql.IsolationLevel) (_ any, er
 	}
 	if t.conn, err = t.db.Conn(work); err != nil {
 		return nil, err
+	}
+	if t.dialect.Restore != nil {
+		if t.restore, err = t.dialect.Restore(work, t.conn, level); err != nil {
+			t.discard()
+			return nil, err
+		}
 	}
 	t.work = work
 	t.ctx, t.cancel = context.WithCancel(context.WithoutCancel(work))
@@ -79,11 +87,15 @@ func (t *sqlTx) End(ctx context.Context) {
 	}
 }
 
-// close returns the connection to its pool.
+// close returns the connection to its pool as it came, or else closes it.
 func (t *sqlTx) close() {
 	defer t.cancel()
 	if t.work.Err() != nil || t.ctx.Err() != nil {
 		t.discard() // after a cancellation, a driver may not have waited for the server to roll back
+	} else if t.restore != "" {
+		if _, err := t.conn.ExecContext(t.ctx, t.restore); err != nil {
+			t.discard()
+		}
 	}
 	_ = t.conn.Close()
 }

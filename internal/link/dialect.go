@@ -20,6 +20,10 @@ type Dialect struct {
 
 	// Begin replaces conn.BeginTx, unless it is nil. After an error the connection must not be used again.
 	Begin func(ctx context.Context, conn *sql.Conn, options *sql.TxOptions) (*sql.Tx, error)
+
+	// Restore is called before a transaction begins, unless it is nil. It returns the statement that undoes what a transaction
+	// at this level leaves behind in the session, or "" if it leaves nothing.
+	Restore func(ctx context.Context, conn *sql.Conn, level sql.IsolationLevel) (statement string, _ error)
 }
 
 // DialectOf returns the dialect of a store, or of the store that it wraps.

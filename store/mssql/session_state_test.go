@@ -3,6 +3,7 @@ package mssql_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine/sqlerr"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
+	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -147,4 +149,34 @@ func TestInterruptedStatementsLeaveNothingInTheSession(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestBorrowedSessionKeepsItsIsolationLevel(t *testing.T) {
+	session := func(t *testing.T, db *sql.DB) (s struct{ id, level int }) {
+		row := db.QueryRowContext(t.Context(), "SELECT session_id, transaction_isolation_level FROM sys.dm_exec_sessions WHERE session_id = @@SPID")
+		require.NoError(t, row.Scan(&s.id, &s.level))
+		return s
+	}
+	// The simulator cannot run a fence under SERIALIZABLE, so that transaction is rolled back.
+	refused := errors.New("insufficient funds")
+	for _, own := range []string{"READ COMMITTED", "SERIALIZABLE", "SNAPSHOT"} {
+		for level, result := range map[sql.IsolationLevel]error{sql.LevelReadCommitted: nil, sql.LevelSerializable: refused} {
+			bubble(t, fmt.Sprint(level, " in a session at ", own), func(t *testing.T) {
+				p := newOnePool(t) // the store's own statements use the same session
+				exec(t, p.db, "SET TRANSACTION ISOLATION LEVEL "+own)
+				before := session(t, p.db)
+				work := func(context.Context, *sql.Tx) error { return result }
+				require.ErrorIs(t, client(t, p.Store, mutex.Config{}).DoTx(t.Context(), p.db, "account", work, mutex.WithIsolation(level)), result)
+				assert.Equal(t, before, session(t, p.db))
+			})
+		}
+	}
+	bubble(t, "a session that cannot be restored is closed, and the commit counts", func(t *testing.T) {
+		b := newBank(t)
+		const set = "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"
+		exec(t, b.db, set)
+		b.sim.Wire.Inject(tds.Fault{Match: tds.Match{SQL: set}, Place: tds.AtRequest, Effect: tds.Fail(tds.Message{Number: 701, Class: 16, Text: "no memory"})})
+		require.NoError(t, b.locks.DoTx(t.Context(), b.db, "account", pay))
+		assert.Zero(t, b.db.Stats().OpenConnections)
+	})
 }

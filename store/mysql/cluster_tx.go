@@ -48,7 +48,8 @@ func (s *Store) beginFresh(ctx context.Context, conn *sql.Conn, options *sql.TxO
 		return conn.BeginTx(ctx, options)
 	}
 	variable, value := c.fresh()
-	set, restore := fmt.Sprintf("SET @leasehold_was = @@session.%[1]s, %[1]s = %s", variable, value), "SET "+variable+" = @leasehold_was"
+	set := fmt.Sprintf("SET @leasehold_was = @@session.%[1]s, %[1]s = %s", variable, value)
+	restore := "SET " + variable + " = @leasehold_was, @leasehold_was = NULL"
 	before := []string{set} // Galera waits when the transaction begins
 	if c == severalPrimaries {
 		// A group waits at the first statement that names a table, and the variable cannot change inside a transaction.

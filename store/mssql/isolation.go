@@ -1,0 +1,36 @@
+package mssql
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+)
+
+// isolationSQL needs no permission, because every login may see its own session.
+const isolationSQL = `SELECT transaction_isolation_level FROM sys.dm_exec_sessions WHERE session_id = @@SPID`
+
+// isolationLevels has the meanings of the result of isolationSQL.
+var isolationLevels = map[int]sql.IsolationLevel{
+	1: sql.LevelReadUncommitted, 2: sql.LevelReadCommitted, 3: sql.LevelRepeatableRead, 4: sql.LevelSerializable, 5: sql.LevelSnapshot,
+}
+
+// restoreIsolation implements [link.Dialect.Restore]. SQL Server keeps the isolation level of a transaction for the rest of
+// the session, even after a reset, so the application's later queries would run at the level of DoTx.
+func restoreIsolation(ctx context.Context, conn *sql.Conn, level sql.IsolationLevel) (string, error) {
+	if level == sql.LevelDefault {
+		return "", nil
+	}
+	var number int
+	// Other errors are left to the fence, which reads the same view, and can explain them.
+	if err := selectOne(ctx, conn, &number, isolationSQL); err != nil && (broken(err) || ctx.Err() != nil) {
+		return "", err
+	}
+	before, known := isolationLevels[number]
+	if !known {
+		before = sql.LevelReadCommitted // the level of a new session
+	}
+	if before == level {
+		return "", nil
+	}
+	return "SET TRANSACTION ISOLATION LEVEL " + strings.ToUpper(before.String()), nil
+}
