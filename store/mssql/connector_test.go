@@ -15,6 +15,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 )
 
 // bubble runs f as a subtest in fake time.
@@ -99,6 +100,7 @@ func TestConnectorFailures(t *testing.T) {
 				errs <- err
 			}()
 		}
+		time.Sleep(budget.Patience)
 		synctest.Wait()
 		assert.True(t, st.pool.LoggingIn())
 		began := time.Now()

@@ -30,6 +30,12 @@ func OpenSim(dsn string, cfg Config) (*Store, error) {
 	return s, nil
 }
 
+// KeepSurplus makes a new store keep the connections that it no longer needs.
+func KeepSurplus(s *Store) *Store {
+	s.pool.KeepSurplus()
+	return s
+}
+
 // Settle waits until the sweep and the logins of a store have ended. Only then are all its connections idle.
 func Settle(s *Store) {
 	s.sweeper.Wait()
@@ -94,6 +100,6 @@ func Prepared(ctx context.Context, s *Store) (found bool) {
 			return nil
 		})
 	}
-	search(min(Connections(s), sqlpool.DefaultMaxConns/3))
+	search(min(Connections(s), 2)) // a third call would have to wait for these
 	return found
 }

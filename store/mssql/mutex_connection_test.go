@@ -21,6 +21,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
 
@@ -396,7 +397,7 @@ func TestHeldLocksKeepTheirShareOfThePool(t *testing.T) {
 		open func(t *testing.T, sim *mssqlsim.Server) *mssql.Store
 		most int
 	}{
-		"the store's own pool: a third of it": {func(t *testing.T, sim *mssqlsim.Server) *mssql.Store { return ready(t, sim) }, 16},
+		"the store's own pool: one, and two probes because the first has read the collation": {func(t *testing.T, sim *mssqlsim.Server) *mssql.Store { return ready(t, sim) }, 3},
 		"the application's pool of three: all but one": {func(t *testing.T, sim *mssqlsim.Server) *mssql.Store {
 			db := database(t, sim)
 			db.SetMaxOpenConns(3)
@@ -427,7 +428,7 @@ func TestHeldLocksKeepTheirShareOfThePool(t *testing.T) {
 			for range 3 {
 				began := time.Now()
 				require.NoError(t, renew(t, st, held).Err)
-				assert.Zero(t, time.Since(began))
+				assert.Equal(t, budget.Patience, time.Since(began))
 			}
 			require.NoError(t, release(t, st, held).Err)
 			assert.Equal(t, test.most, hanging.Count())

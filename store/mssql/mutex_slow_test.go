@@ -169,15 +169,9 @@ func drop(sim *mssqlsim.Server) *tds.Switch {
 // warm opens a store with several idle connections.
 func warm(t *testing.T, sim *mssqlsim.Server) *mssql.Store {
 	st := ready(t, sim)
-	const idle = 4
-	together := sim.Wire.Inject(tds.Fault{Match: tds.Match{SQL: "FROM [lease]"}, Place: tds.AtRequest, Effect: tds.Silence()})
-	var wait sync.WaitGroup
-	for range idle {
-		wait.Go(func() { _, _ = st.Get(t.Context(), "warm") })
-	}
-	require.NoError(t, together.Reached(t.Context(), idle))
-	together.Off()
-	wait.Wait()
+	defer sim.Wire.Inject(tds.Fault{Match: tds.Match{SQL: "FROM [lease]"}, Place: tds.AtReply, Effect: tds.Delay(time.Millisecond)}).Off()
+	atOnce(64, func(int) { _, _ = st.Get(t.Context(), "warm") })
+	require.GreaterOrEqual(t, mssql.Connections(st), 4)
 	return st
 }
 

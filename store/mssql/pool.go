@@ -38,10 +38,15 @@ func borrow(db *sql.DB, t table, cfg sqlpool.Config) *pool {
 	return p
 }
 
+// wrongRole lists the errors of a session whose node has become a secondary or a mirror, has no role, or has become a primary that
+// refuses read intent.
+var wrongRole = numbers{954, 976, 978, 979, 982, 983, 3906}
+
 func (p *pool) engine() sqlpool.Engine {
 	return sqlpool.Engine{
 		Meaning: meaningOf, Broken: broken, Unknown: unknown, TimedOut: timedOut, MayBeOneClaim: mayBeOneClaim, Harmless: lostRace,
 		Ready: resetIfNeeded, RoundTrip: roundTrip, Warm: warmParser, Shorten: p.shorten, WaitsForToken: p.own.waitsForToken,
+		Stale: func(err error) bool { return all(err).has(wrongRole) },
 		Failed: func(err error) {
 			// After the collation has changed, a statement fails either with a collation conflict or because FORCESEEK
 			// finds no plan.

@@ -2,6 +2,7 @@ package mssql_test
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"net"
 	"strings"
@@ -64,7 +65,7 @@ func TestCallsShareTheLastSessionWhileLoginsAreRefused(t *testing.T) {
 	})
 }
 
-func TestBurstsReuseTheirSessions(t *testing.T) {
+func TestSmallBurstsShareOneSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sim := server(t)
 		st := ready(t, sim)
@@ -73,7 +74,7 @@ func TestBurstsReuseTheirSessions(t *testing.T) {
 			atOnce(12, func(int) { _, _ = st.Get(t.Context(), "job") })
 			time.Sleep(time.Minute)
 		}
-		assert.EqualValues(t, 12, sim.Wire.Stats().Logins)
+		assert.EqualValues(t, 1, sim.Wire.Stats().Logins)
 	})
 }
 
@@ -214,6 +215,38 @@ func TestReconnectIsExpensiveOnlyOnBabelfish(t *testing.T) {
 			st := open(t, sim)
 			assert.Equal(t, babelfish, st.ReconnectIsExpensive(t.Context()))
 			assert.Zero(t, requests(sim, func() { st.ReconnectIsExpensive(t.Context()) }), "the result is cached")
+		})
+	}
+}
+
+func TestStaleConnectionsOfTheApplicationCostOneCall(t *testing.T) {
+	for number, left := range map[int32]int{3906: 0, 976: 0, 40501: 29, 229: 30} {
+		bubble(t, fmt.Sprint("error ", number), func(t *testing.T) {
+			sim := server(t)
+			ready(t, sim)
+			db := database(t, sim)
+			st, err := mssql.New(db, mssql.Config{})
+			require.NoError(t, err)
+			defer st.Close()
+			sim.Wire.Inject(tds.Fault{Match: acquisitions, Place: tds.AtRequest, Effect: tds.Fail(tds.Message{Number: number, Class: 16, Text: "refused"})})
+			idleAfterFailure := func() int {
+				var conns [30]*sql.Conn
+				db.SetMaxIdleConns(len(conns))
+				for i := range conns {
+					conns[i], err = db.Conn(t.Context())
+					require.NoError(t, err)
+				}
+				for _, conn := range conns {
+					require.NoError(t, conn.Close())
+				}
+				_, err = st.Acquire(t.Context(), claim("job", time.Minute))
+				require.Error(t, err)
+				return db.Stats().Idle
+			}
+			assert.Equal(t, left, idleAfterFailure())
+			assert.GreaterOrEqual(t, idleAfterFailure(), 29, "the application must not lose its connections with every call")
+			time.Sleep(time.Minute)
+			assert.Equal(t, left, idleAfterFailure())
 		})
 	}
 }

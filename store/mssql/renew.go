@@ -23,7 +23,7 @@ func (s *Store) Renew(ctx context.Context, claims []store.Claim) (results []stor
 	defer func() {
 		if err == nil {
 			for _, i := range valid {
-				s.pool.Spare(claims[i].TTL)
+				s.pool.Spare(claims[i])
 			}
 		}
 	}()

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
+	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
 	"github.com/aaravsoft/leasehold/internal/testkit/situations"
 	"github.com/aaravsoft/leasehold/store/mssql"
@@ -22,6 +23,39 @@ func TestSituations(t *testing.T) {
 			bubble(t, name, func(t *testing.T) { f(t, newSite(t)) })
 		},
 	})
+}
+
+func TestFleet(t *testing.T) {
+	for name, open := range map[string]func(*testing.T, *mssqlsim.Server) *mssql.Store{
+		"own pools": func(t *testing.T, sim *mssqlsim.Server) *mssql.Store { return open(t, sim) },
+		"the application's pools": func(t *testing.T, sim *mssqlsim.Server) *mssql.Store {
+			db := database(t, sim)
+			db.SetMaxIdleConns(1) // the application decides what its pool keeps
+			st, err := mssql.New(db, mssql.Config{})
+			require.NoError(t, err)
+			t.Cleanup(func() { require.NoError(t, st.Close()) })
+			return st
+		},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			sim := server(t)
+			require.NoError(t, ready(t, sim).Close())
+			app := database(t, sim)
+			app.SetMaxIdleConns(0)
+			exec(t, app, "CREATE TABLE dbo.Pay (Id INT NOT NULL PRIMARY KEY); INSERT INTO dbo.Pay (Id) VALUES (1)")
+			situations.Fleet{
+				Open:     func() situations.Store { return open(t, sim) },
+				Network:  networkOf(sim),
+				Sessions: func() int { return int(sim.Wire.Stats().Open) },
+				Bystander: func() error {
+					_, err := app.ExecContext(t.Context(), "DELETE FROM dbo.Pay; INSERT INTO dbo.Pay (Id) VALUES (1)")
+					return err
+				},
+				StallCommits: func() func() { return sim.Node.Gate(engine.BeforeCommit, engine.Match{}).Open },
+				Restart:      func() { sim.Disconnect(tds.RST) },
+			}.Test(t)
+		})
+	}
 }
 
 func newSite(t *testing.T) situations.Site {
@@ -38,7 +72,7 @@ func newSite(t *testing.T) situations.Site {
 	}
 	return situations.Site{
 		Open:       func() situations.Store { return open(t, sim) },
-		OpenRemote: func() (situations.Store, situations.Network) { return open(t, sim), networkOf(sim) },
+		OpenRemote: func() (situations.Store, situations.Network) { return mssql.KeepSurplus(open(t, sim)), networkOf(sim) },
 		OpenIdle: func(maxIdle time.Duration) situations.Store {
 			s := open(t, sim)
 			mssql.SetMaxIdle(s, maxIdle)

@@ -103,6 +103,7 @@ func mayTake(c entry, r reply) bool {
 }
 
 func (s *Store) pass(ctx context.Context, c store.Claim) (store.Lease, error) {
+	s.pool.Released(store.Claim{Name: c.Name, Owner: c.Predecessor}) // the response may get lost; if the lease stays, its renewal says so
 	r, err := s.passes.do(ctx, entryOf(c))
 	switch {
 	case err != nil:
@@ -110,7 +111,6 @@ func (s *Store) pass(ctx context.Context, c store.Claim) (store.Lease, error) {
 	case !r.chosen:
 		return store.Lease{}, &store.HeldError{Lease: store.Lease{Name: c.Name}}
 	}
-	s.pool.Released(store.Claim{Name: c.Name, Owner: c.Predecessor})
 	return s.granted(c, r), nil
 }
 

@@ -16,6 +16,12 @@ func OpenRewriting(address string, cfg Config, rewrite func(text string) string)
 // SetMaxIdle makes a Store close its idle connections after d.
 func (s *Store) SetMaxIdle(d time.Duration) { s.pool.SetMaxIdle(d) }
 
+// KeepSurplus makes a new store keep the connections that it no longer needs.
+func KeepSurplus(s *Store) *Store {
+	s.pool.KeepSurplus()
+	return s
+}
+
 // Settle waits until the sweep and the logins of a Store have ended.
 func (s *Store) Settle() {
 	s.sweeper.Wait()

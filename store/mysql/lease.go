@@ -56,7 +56,7 @@ func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result
 		return nil, err
 	}
 	for _, i := range valid {
-		s.pool.Spare(claims[i].TTL)
+		s.pool.Spare(claims[i])
 	}
 	// Fenced transactions can follow each other without a gap, so a renewal has to queue for its row. However many rows
 	// are locked, the call waits for only one of them, and for none if the delay would endanger a lease that is already

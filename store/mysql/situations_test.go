@@ -1,6 +1,7 @@
 package mysql_test
 
 import (
+	"database/sql"
 	"fmt"
 	"maps"
 	"strconv"
@@ -44,6 +45,43 @@ func TestSituations(t *testing.T) {
 	}})
 }
 
+func TestFleet(t *testing.T) {
+	pace.Once(t)
+	t.Parallel()
+	server := mysqltest.Start(t, "--max-connections=151")
+	h := homeOn(t, server)
+	user, address := h.user("")
+	h.ask("CREATE TABLE pay (id INT); CREATE USER app; GRANT INSERT ON pay TO app")
+	app, err := sql.Open("mysql", fmt.Sprintf("app@tcp(%s)/%s", server.Address(), h.ask("SELECT DATABASE()")))
+	require.NoError(t, err)
+	defer app.Close()
+	app.SetMaxIdleConns(0)
+	remote, network := situations.Proxy(t, server.Address())
+	situations.Fleet{
+		Open: func() situations.Store {
+			return h.openAt(strings.Replace(address, server.Address(), remote, 1), mysql.Config{})
+		},
+		Network: network,
+		Sessions: func() int {
+			return len(strings.Fields(h.ask("SELECT id FROM information_schema.processlist WHERE user = '" + user + "'")))
+		},
+		Bystander: func() error {
+			_, err := app.ExecContext(t.Context(), "INSERT INTO pay VALUES (1)")
+			return err
+		},
+		StallCommits: func() func() {
+			backup := h.db()
+			_, err := backup.ExecContext(t.Context(), "FLUSH TABLES WITH READ LOCK")
+			require.NoError(t, err)
+			return func() { require.NoError(t, backup.Close()) }
+		},
+		Restart: func() {
+			require.NoError(t, server.Stop())
+			require.NoError(t, server.Up())
+		},
+	}.Test(t)
+}
+
 func (h *home) site() situations.Site {
 	user, address := h.user("")
 	h.ask("GRANT PROCESS ON *.* TO " + user + "; GRANT SELECT ON performance_schema.* TO " + user)
@@ -63,7 +101,7 @@ func (h *home) site() situations.Site {
 		Open: func() situations.Store { return h.openAt(address, mysql.Config{}) },
 		OpenRemote: func() (situations.Store, situations.Network) {
 			remote, network := situations.Proxy(h.T, h.server.Address())
-			return h.openAt(strings.Replace(address, h.server.Address(), remote, 1), mysql.Config{}), network
+			return mysql.KeepSurplus(h.openAt(strings.Replace(address, h.server.Address(), remote, 1), mysql.Config{})), network
 		},
 		OpenIdle: func(maxIdle time.Duration) situations.Store {
 			s := h.openAt(address, mysql.Config{})

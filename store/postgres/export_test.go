@@ -37,8 +37,11 @@ func Queued(s *Store) int {
 	return q.inserts.Len() + q.grants.Len() + q.polls.Len() + q.passes.Len() + q.releases.first.Len() + q.finishes.first.Len()
 }
 
-// LetStatementsEnd keeps the store from canceling a statement on its last connection, however busy the machine is.
+// LetStatementsEnd keeps the store from giving up on a statement on its last connection, however busy the machine is.
 func LetStatementsEnd(s *Store) { s.pool.grace = time.Hour }
+
+// StopPings keeps the store from pinging its idle connections, however busy the machine is.
+func StopPings(s *Store) { s.pool.monitor.Stop() }
 
 // Connections returns how many connections the store's pool has or is opening.
 func Connections(s *Store) int { return int(s.pool.Stat().TotalConns()) }
@@ -52,6 +55,12 @@ func AwaitScan(s *Store) {
 
 // AwaitSweep waits until the running sweep has ended.
 func AwaitSweep(s *Store) { s.sweeper.Wait() }
+
+// KeepSurplus makes a new store keep the connections that it no longer needs.
+func KeepSurplus(s *Store) *Store {
+	s.pool.budget.KeepSurplus()
+	return s
+}
 
 // Settle waits until the sweep and the logins of a store have ended.
 func Settle(s *Store) {

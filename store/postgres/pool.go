@@ -17,6 +17,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
 	"github.com/aaravsoft/leasehold/store/internal/liveness"
@@ -30,8 +31,10 @@ type pool struct {
 	*pgxpool.Pool
 	own     bool  // false if the pool belongs to the application, in which case its settings must not change
 	table   table // for error messages
+	budget  *budget.Budget
 	quotas  quotas
-	grace   time.Duration // see endWith
+	inUse   atomic.Int32  // connections on which a statement is running
+	grace   time.Duration // how long a statement on the last connection is waited for; see endWith and login
 	listens bool          // whether Listen may open a connection outside the pool
 
 	logins  *logins                 // nil if the pool belongs to the application
@@ -63,6 +66,8 @@ func newPool(c *pgxpool.Config, own bool, t table) *pool {
 	life, end := context.WithCancel(context.Background())
 	p := &pool{own: own, table: t, quotas: newQuotas(size), grace: 10 * briefly, life: life, end: end}
 	p.monitor = liveness.New(life, p.takeIdle)
+	// Held locks come first: renewals may use all connections, releases all but one, and other calls half.
+	p.budget = budget.New(budget.Config{NotRenewals: size - 1, Ordinary: size / 2, Check: p.monitor.Check, Trim: p.trim})
 	p.target.configure(c.ConnConfig)
 	p.caches = c.ConnConfig.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement
 	p.plain.Store(c.ConnConfig.StatementCacheCapacity <= 0)
@@ -117,7 +122,7 @@ func open(at *address, size int32, writes bool, t table) (_ *pool, err error) {
 	p.logins = &logins{life: p.life, maxAge: dial.MaxAge, open: func() int32 { return p.Stat().TotalConns() }}
 	p.logins.configure(cfg)
 	at.readSecretsAtLogin(cfg)
-	p.waiters = newWaiters(func() (*pgxpool.Conn, error) { return p.Acquire(p.life) }, (*pgxpool.Conn).Release)
+	p.waiters = newWaiters(p.login, (*pgxpool.Conn).Release)
 	c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		return p.dial(ctx, dialer, nil, network, address)
 	}
@@ -133,14 +138,30 @@ func open(at *address, size int32, writes bool, t table) (_ *pool, err error) {
 // request is one statement, which takes one round trip.
 type request struct {
 	op      string
-	release bool // it ends a lease; see [quotas]
+	release bool // it ends a lease
 	other   bool // neither renewal nor release
 	cancel  bool // it is canceled with the caller's context, even after it was sent
 	sql     string
 	args    []any
 
-	compose func() []any // replaces args; it is called when the call has a connection
-	planned bool         // planSQL goes before it
+	compose     func() (args []any, claims int) // supplies args and claims when the call has a connection
+	claims      int                             // the number of claims in the statement
+	planned     bool                            // planSQL goes before it
+	waitsForRow bool                            // see [budget.Call]
+}
+
+// need describes the request to the budget.
+func (c *request) need() budget.Call {
+	need := budget.Call{WaitsForRow: c.waitsForRow}
+	switch {
+	case c.release:
+		need.Kind = budget.Release
+	case !c.other:
+		need.Kind = budget.Renewal
+	case c.cancel:
+		need.Kind = budget.Read
+	}
+	return need
 }
 
 // query sends a statement, and calls scan for each row of its result. The errors that it returns have their class.
@@ -157,13 +178,17 @@ func (p *pool) query(ctx context.Context, c request, scan func(pgx.Rows) error) 
 	if !c.cancel { // it is part of a lock, and not an operator's query
 		p.requirePrimary()
 	}
-	if err := p.quotas.enter(ctx, c); err != nil {
-		return err
+	turn, err := p.budget.Enter(ctx, c.need())
+	if err != nil {
+		return &store.UnavailableError{Op: c.op, Err: err}
 	}
-	defer p.quotas.leave(c)
+	defer func() { p.budget.Leave(turn, c.claims, err) }()
+	if p.closed.Load() { // it was closed while the call waited
+		return errClosed
+	}
 	defer p.monitor.Watch()()
 	sent := false
-	err := p.send(ctx, c, &sent, scan)
+	err = p.send(ctx, &c, &sent, scan)
 	if err == nil {
 		p.history.Succeeded()
 		return nil
@@ -176,24 +201,27 @@ func (p *pool) query(ctx context.Context, c request, scan func(pgx.Rows) error) 
 
 // send takes a connection and uses it. If the connection turns out to be dead before anything was sent, send tries
 // another one, once.
-func (p *pool) send(ctx context.Context, c request, sent *bool, scan func(pgx.Rows) error) error {
+func (p *pool) send(ctx context.Context, c *request, sent *bool, scan func(pgx.Rows) error) error {
 	for again := false; ; again = true {
-		conn, err := p.takeSuitable(ctx, c)
+		conn, err := p.takeSuitable(ctx, *c)
 		if err != nil {
 			return err
 		}
+		p.inUse.Add(1)
 		route := socketOf(conn.Conn().PgConn()).route
 		done := route.Watch()
 		if err = p.execute(ctx, conn, c, scan); !pgconn.SafeToRetry(err) {
 			err = route.Explain(err)
 		}
 		done()
+		p.inUse.Add(-1)
 		if brokenSession.matches(err) || unknownOutcome.matches(err) {
 			hangUp(conn.Conn())
 		}
 		// Canceling a statement closes its connection, but that says nothing about the other connections.
 		left := c.cancel && errors.Is(ctx.Err(), context.Canceled)
-		if p.own && conn.Conn().IsClosed() && !left {
+		stale := !p.own && err != nil && meaningOf(err) == notPrimary
+		if p.own && conn.Conn().IsClosed() && !left || stale && p.monitor.MayPurge() {
 			p.closeIdle()
 		}
 		p.giveBack(conn)
@@ -205,7 +233,7 @@ func (p *pool) send(ctx context.Context, c request, sent *bool, scan func(pgx.Ro
 
 // execute runs a statement on a connection. If the server rolls it back and another attempt can succeed, execute
 // retries it.
-func (p *pool) execute(ctx context.Context, conn *pgxpool.Conn, c request, scan func(pgx.Rows) error) (err error) {
+func (p *pool) execute(ctx context.Context, conn *pgxpool.Conn, c *request, scan func(pgx.Rows) error) (err error) {
 	const attempts = 4
 	warnings := conn.Conn().PgConn().CustomData()
 	delete(warnings, localCommit)
@@ -247,55 +275,7 @@ func (p *pool) execute(ctx context.Context, conn *pgxpool.Conn, c request, scan 
 	return err
 }
 
-// take returns a connection for a call.
-func (p *pool) take(ctx context.Context, c request) (*pgxpool.Conn, error) {
-	switch {
-	case !p.own || p.replica:
-		return p.Acquire(ctx)
-	case !c.release && !c.other: // a renewal would starve in the driver's pool, because waiting calls get freed connections first
-		return p.waiters.wait(ctx, p.waiters.renewals)
-	case p.Stat().IdleConns() > 0:
-		return p.Acquire(ctx)
-	case c.other:
-		return p.waiters.wait(ctx, p.waiters.others)
-	}
-	return p.waiters.wait(ctx, p.waiters.releases)
-}
-
-// giveBack hands a connection to a call that waits for one, or returns it to the pool.
-func (p *pool) giveBack(conn *pgxpool.Conn) {
-	if session := conn.Conn().PgConn(); p.own && !session.IsClosed() && session.TxStatus() == 'I' {
-		p.waiters.give(conn)
-	} else {
-		conn.Release()
-	}
-}
-
-// closeIdle closes the idle connections after one has failed, because they may be dead too, or lead to a former
-// primary. It spares the connections in use, whose own calls will test them. Otherwise a slow server would lose all its
-// connections at once.
-func (p *pool) closeIdle() {
-	for _, conn := range p.AcquireAllIdle(p.life) {
-		hangUp(conn.Conn())
-		conn.Release()
-	}
-}
-
-// takeIdle takes the idle connections out of the pool, for a [liveness.Monitor].
-func (p *pool) takeIdle() (pings []liveness.Ping, full bool) {
-	for _, conn := range p.AcquireAllIdle(p.life) {
-		pings = append(pings, func(ctx context.Context) {
-			if conn.Ping(ctx) != nil {
-				_ = conn.Conn().PgConn().Conn().Close() // or the driver would keep the slot while it tries to log out
-			}
-			p.giveBack(conn)
-		})
-	}
-	now := p.Stat()
-	return pings, now.TotalConns() >= now.MaxConns()
-}
-
-func (p *pool) exchange(ctx context.Context, conn *pgxpool.Conn, plain bool, c request, scan func(pgx.Rows) error) error {
+func (p *pool) exchange(ctx context.Context, conn *pgxpool.Conn, plain bool, c *request, scan func(pgx.Rows) error) error {
 	caller := ctx
 	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), limits.Silence, errSilent)
 	defer cancel()
@@ -304,16 +284,16 @@ func (p *pool) exchange(ctx context.Context, conn *pgxpool.Conn, plain bool, c r
 	}
 	defer context.AfterFunc(p.life, cancel)()
 	if c.compose != nil {
-		c.args = c.compose()
+		c.args, c.claims = c.compose()
 	}
 	var err error
 	switch {
 	case !c.planned:
-		err = querySingle(ctx, conn.Conn(), plain, c, scan)
+		err = querySingle(ctx, conn.Conn(), plain, *c, scan)
 	case p.caches && !plain:
-		err = queryPrepared(ctx, conn.Conn(), p.settings(), c, scan)
+		err = queryPrepared(ctx, conn.Conn(), p.settings(), *c, scan)
 	default:
-		err = queryUnprepared(ctx, conn.Conn(), p.settings(), c, scan)
+		err = queryUnprepared(ctx, conn.Conn(), p.settings(), *c, scan)
 	}
 	// An application's pool may send a cancel request when a context is canceled. If that interrupts the wait for a
 	// synchronous standby, the server reports success for a commit that a failover would lose.
@@ -366,6 +346,7 @@ var (
 // so the connections first get some time to disconnect cleanly.
 func (p *pool) close() {
 	p.closed.Store(true)
+	p.budget.Close()
 	defer p.monitor.Stop()
 	if p.hosts != nil {
 		p.hosts.Close()

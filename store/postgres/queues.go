@@ -75,7 +75,7 @@ func (s *Store) claimQueue(statement claimStatement) *share.Queue[store.Claim, a
 // in the meantime can join.
 func (s *Store) sendClaims(ctx context.Context, statement claimStatement, take func() []store.Claim) (results []attempt, err error) {
 	var index map[string]int
-	args := func() []any {
+	args := func() ([]any, int) {
 		claims := take()
 		results, index = make([]attempt, len(claims)), make(map[string]int, len(claims))
 		for i, c := range claims {
@@ -83,7 +83,7 @@ func (s *Store) sendClaims(ctx context.Context, statement claimStatement, take f
 		}
 		return append([]any{
 			column(claims, nameOf), column(claims, ownerOf), column(claims, millisOf), sparse(claims, note), sparse(claims, unusualPlace),
-		}, statement.more(claims)...)
+		}, statement.more(claims)...), len(claims)
 	}
 	var a attempt
 	var token int64
@@ -94,6 +94,7 @@ func (s *Store) sendClaims(ctx context.Context, statement claimStatement, take f
 	scan := a.scanner([]any{&a.state}, after...)
 	s.pool.hosts.AllowCommits()
 	c := request{op: "acquire", release: statement.release, other: !statement.release, planned: true, sql: statement.sql, compose: args}
+	c.waitsForRow = statement.sql == s.sql.acquire.wait
 	err = s.pool.query(ctx, c, func(rows pgx.Rows) error {
 		err := scan(rows)
 		a.lease.Token, a.lease.Version = uint64(token), uint64(token)

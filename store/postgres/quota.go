@@ -3,54 +3,22 @@ package postgres
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"golang.org/x/sync/semaphore"
-
-	"github.com/aaravsoft/leasehold/store"
 )
 
-// quotas divide the connections of a pool so that held locks come first. Renewals may use all connections, releases all
-// but one, and other calls half.
+// quotas limit the connections of a pool that may wait for locked rows.
 type quotas struct {
-	notRenewals, others *semaphore.Weighted
-
 	renewalWaits, releaseWaits, acquireWaits rowWaits
 }
 
 func newQuotas(connections int) quotas {
 	atMost := func(n int) *semaphore.Weighted { return semaphore.NewWeighted(int64(max(n, 1))) }
 	return quotas{
-		notRenewals: atMost(connections - 1), others: atMost(connections / 2),
 		renewalWaits: rowWaits{atMost(connections / 3)},
 		releaseWaits: rowWaits{atMost(connections / 6)},
 		acquireWaits: rowWaits{atMost(connections / 6)},
-	}
-}
-
-// enter waits until the call may take a connection. If it returns nil, the caller must call leave afterward.
-func (q *quotas) enter(ctx context.Context, c request) (err error) {
-	if c.other {
-		err = q.others.Acquire(ctx, 1)
-	}
-	if err == nil && (c.other || c.release) {
-		if err = q.notRenewals.Acquire(ctx, 1); err != nil && c.other {
-			q.others.Release(1)
-		}
-	}
-	if err != nil {
-		return &store.UnavailableError{Op: c.op, Err: fmt.Errorf("%w while other calls used the connections", err)}
-	}
-	return nil
-}
-
-func (q *quotas) leave(c request) {
-	if c.other || c.release {
-		q.notRenewals.Release(1)
-	}
-	if c.other {
-		q.others.Release(1)
 	}
 }
 

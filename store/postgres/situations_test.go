@@ -3,11 +3,14 @@ package postgres_test
 import (
 	"fmt"
 	"net/url"
+	"strconv"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/internal/testkit/situations"
 	"github.com/aaravsoft/leasehold/store/postgres"
@@ -29,6 +32,47 @@ func TestSituations(t *testing.T) {
 	})
 }
 
+func TestFleet(t *testing.T) {
+	pace.Once(t)
+	t.Parallel()
+	server := pgtest.Start(t, "max_connections = 100", "synchronous_commit = on")
+	require.NoError(t, ready(t, server.DSN(), postgres.Config{}).Close())
+	grants, err := postgres.Grants(postgres.Config{}, "app")
+	require.NoError(t, err)
+	exec(t, server.DSN(), "CREATE ROLE app LOGIN; CREATE TABLE pay (id int); GRANT INSERT ON pay TO app;"+grants)
+	app := as(server.DSN(), "app")
+	var network situations.Network
+	remote := change(app, func(u *url.URL) { u.Host, network = situations.Proxy(t, u.Host) })
+	situations.Fleet{
+		Open:    func() situations.Store { return open(t, remote, postgres.Config{}) },
+		Network: network,
+		Sessions: func() int {
+			count, err := server.Ask(t.Context(), "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'leasehold'")
+			require.NoError(t, err)
+			n, err := strconv.Atoi(count)
+			require.NoError(t, err)
+			return n
+		},
+		Bystander: func() error {
+			conn, err := pgx.Connect(t.Context(), app)
+			if err != nil {
+				return err
+			}
+			defer conn.Close(t.Context())
+			_, err = conn.Exec(t.Context(), "INSERT INTO pay VALUES (1)")
+			return err
+		},
+		StallCommits: func() func() {
+			require.NoError(t, server.Set("synchronous_standby_names", "absent"))
+			return func() { require.NoError(t, server.Set("synchronous_standby_names", "")) }
+		},
+		Restart: func() {
+			require.NoError(t, server.Stop())
+			require.NoError(t, server.Up())
+		},
+	}.Test(t)
+}
+
 // newSite creates a database, because the server counts connections for each database.
 func newSite(t *testing.T) situations.Site {
 	shared, database := pgtest.Shared(t), fmt.Sprintf("site_%d_%d", time.Now().UnixNano(), schemas.Add(1))
@@ -48,7 +92,7 @@ func newSite(t *testing.T) situations.Site {
 		OpenRemote: func() (situations.Store, situations.Network) {
 			var network situations.Network
 			remote := change(dsn, func(u *url.URL) { u.Host, network = situations.Proxy(t, u.Host) })
-			return open(t, remote, postgres.Config{}), network
+			return postgres.KeepSurplus(open(t, remote, postgres.Config{})), network
 		},
 		OpenIdle:        func(maxIdle time.Duration) situations.Store { return postgres.OpenIdle(t, dsn, maxIdle) },
 		OpenUnknownUser: func() situations.Store { return open(t, as(dsn, "unknown"), postgres.Config{}) },

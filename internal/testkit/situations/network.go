@@ -100,7 +100,7 @@ func fillPool(t *testing.T, site Site, st Store, network Network) {
 		require.Less(t, time.Since(began), time.Minute, "the pool does not grow")
 		time.AfterFunc(100*time.Millisecond, network.Stall()) // so that the calls overlap
 		var burst sync.WaitGroup
-		for range 2 * connections {
+		for range 4 * connections {
 			burst.Go(get)
 		}
 		burst.Wait()
@@ -151,6 +151,16 @@ func idleClient(t *testing.T, site Site) {
 			return err
 		},
 		func(name string) error { return locks.Pause(t.Context(), name, time.Hour, "") },
+		func(name string) error {
+			g, err := locks.Lock(t.Context(), name)
+			require.NoError(t, err)
+			handle, err := locks.Detach(g, 24*time.Hour)
+			require.NoError(t, err)
+			g, err = locks.Borrow(t.Context(), handle)
+			require.NoError(t, err)
+			require.NoError(t, g.Unlock())
+			return locks.Extend(t.Context(), handle)
+		},
 	} {
 		require.NoError(t, use(fmt.Sprint("job ", i)))
 	}

@@ -37,7 +37,7 @@ type Site struct {
 	// Open returns a store with its own connections, as another process would have. It is closed when the test ends.
 	Open func() Store
 
-	// OpenRemote is like Open, but the store connects through a network that can fail.
+	// OpenRemote is like Open, but the store connects through a network that can fail, and keeps its surplus connections.
 	OpenRemote func() (Store, Network)
 
 	// OpenIdle is like Open, but the store closes a connection after it has been idle for the given time.

@@ -21,8 +21,8 @@ const (
 	// MaxAge is the age at which a connection is replaced, because access tokens, routes and the roles of nodes change.
 	MaxAge = 10 * time.Minute
 
-	// MaxIdle is how long an unused connection is kept. It is long enough for a job that runs every minute or two to
-	// reuse its connection.
+	// MaxIdle is how long a pool keeps its last connection unused. It is long enough for a job that runs every minute
+	// or two to reuse its connection.
 	MaxIdle = 3 * time.Minute
 
 	// Logout is how long Close waits for running statements and logins. Cutting them off has a cost: servers log each

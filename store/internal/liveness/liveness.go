@@ -26,6 +26,10 @@ const (
 	// interval is the minimum time between two checks. It bounds the pings when many calls wait for locked rows.
 	interval = time.Second
 
+	// purgeInterval is the minimum time between two purges. If an application's pool leads to a replica by mistake, every
+	// lock fails, and must not cost the application its connections each time.
+	purgeInterval = 5 * time.Second
+
 	// fullPoolTimeout limits the pings in a pool that has no room for a new connection until a dead one is closed.
 	// In any other pool a ping may take as long as a statement.
 	fullPoolTimeout = time.Second
@@ -43,6 +47,7 @@ type Monitor struct {
 	mu      sync.Mutex
 	overdue time.Duration // how long a call may take
 	checked time.Time     // when the latest check began
+	purged  time.Time
 	stopped bool
 }
 
@@ -59,7 +64,7 @@ func (m *Monitor) Watch() (done func()) {
 	began := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	timer := time.AfterFunc(max(m.overdue, interval-began.Sub(m.checked)), func() { m.check(began) })
+	timer := time.AfterFunc(max(m.overdue, interval-began.Sub(m.checked)), func() { m.Check(began) })
 	return func() {
 		timer.Stop()
 		m.mu.Lock()
@@ -69,8 +74,9 @@ func (m *Monitor) Watch() (done func()) {
 	}
 }
 
-// check pings the idle connections, unless that has already been done since the overdue call began.
-func (m *Monitor) check(began time.Time) {
+// Check pings the idle connections, unless that has already been done since an overdue call began. It waits briefly for the
+// first ping, so that the caller can use a live connection instead of opening another one.
+func (m *Monitor) Check(began time.Time) {
 	m.mu.Lock()
 	if m.stopped || !m.checked.Before(began) {
 		m.mu.Unlock()
@@ -82,6 +88,11 @@ func (m *Monitor) check(began time.Time) {
 	defer m.pings.Done()
 
 	pings, full := m.takeIdle()
+	if len(pings) == 0 {
+		return
+	}
+	first, ended := context.WithTimeout(m.life, minOverdue/2)
+	defer ended()
 	timeout := limits.Silence
 	if full {
 		timeout = fullPoolTimeout
@@ -91,8 +102,22 @@ func (m *Monitor) check(began time.Time) {
 			ctx, cancel := context.WithTimeout(m.life, timeout)
 			defer cancel()
 			ping(ctx)
+			ended()
 		})
 	}
+	<-first.Done()
+}
+
+// MayPurge reports whether the idle connections of an application's pool may be closed now, because one of them has led to a
+// former primary. Such connections respond to pings, so each of them would otherwise fail one more call.
+func (m *Monitor) MayPurge() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if time.Since(m.purged) < purgeInterval {
+		return false
+	}
+	m.purged = time.Now()
+	return true
 }
 
 // Stop prevents further checks and waits for the running pings.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/liveness"
 )
 
@@ -59,7 +60,7 @@ const (
 )
 
 func (b *borrowedSessions) take(ctx context.Context, c Call) (*session, error) {
-	l, err := b.wait(ctx, c.Priority)
+	l, err := b.wait(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -92,10 +93,10 @@ func (b *borrowedSessions) take(ctx context.Context, c Call) (*session, error) {
 
 // wait blocks until a call may ask the pool for a connection. If the pool will have to open one, wait returns the
 // record of that login.
-func (b *borrowedSessions) wait(ctx context.Context, p Priority) (*login, error) {
-	w, others := newDemand(ctx, p), &b.waiters[p]
+func (b *borrowedSessions) wait(ctx context.Context, c Call) (*login, error) {
+	w, others := newDemand(ctx, c), &b.waiters[c.Priority]
 	if others.first.Acquire(ctx, 1) != nil {
-		return nil, errCrowded(ctx)
+		return nil, budget.Crowded(ctx)
 	}
 	defer others.first.Release(1)
 	defer others.waiting.Store(false)
@@ -109,7 +110,7 @@ func (b *borrowedSessions) wait(ctx context.Context, p Priority) (*login, error)
 		case <-others.freed:
 		case <-time.After(min(delay, lookAgain)):
 		case <-ctx.Done():
-			return nil, errCrowded(ctx)
+			return nil, budget.Crowded(ctx)
 		}
 	}
 }
@@ -225,27 +226,41 @@ func (b *borrowedSessions) loggingIn() bool {
 	return len(b.growth.logins) > 0
 }
 
-// takeIdle takes the idle connections out of the pool, for a [liveness.Monitor].
-func (b *borrowedSessions) takeIdle() (pings []liveness.Ping, full bool) {
+// idle takes the idle connections out of the pool.
+func (b *borrowedSessions) idle() (all []*session) {
 	// database/sql cannot be asked for an idle connection only. If the application takes the last one first, the pool
 	// waits or logs in, and the timeout ends that.
 	ctx, cancel := context.WithTimeout(context.Background(), lookAgain)
 	defer cancel()
-	stats := b.db.Stats()
-	for len(pings) < stats.Idle && b.db.Stats().Idle > 0 {
+	for most := b.db.Stats().Idle; len(all) < most && b.db.Stats().Idle > 0; {
 		conn, err := b.db.Conn(ctx)
 		if err != nil {
 			break
 		}
+		all = append(all, &session{conn: conn})
+	}
+	return all
+}
+
+func (b *borrowedSessions) closeIdle() {
+	for _, s := range b.idle() {
+		s.close()
+	}
+}
+
+// takeIdle takes the idle connections out of the pool, for a [liveness.Monitor].
+func (b *borrowedSessions) takeIdle() (pings []liveness.Ping, full bool) {
+	full = isFull(b.db.Stats())
+	for _, s := range b.idle() {
 		pings = append(pings, func(ctx context.Context) {
 			defer b.wake()
-			if conn.PingContext(ctx) != nil {
-				(&session{conn: conn}).close()
+			if s.conn.PingContext(ctx) != nil {
+				s.close()
 			}
-			_ = conn.Close()
+			_ = s.conn.Close()
 		})
 	}
-	return pings, isFull(stats)
+	return pings, full
 }
 
 func isFull(stats sql.DBStats) bool {
@@ -255,8 +270,8 @@ func isFull(stats sql.DBStats) bool {
 // The application decides which connections its pool keeps, and closes it.
 
 func (*borrowedSessions) irreplaceable() bool  { return false }
-func (*borrowedSessions) closeIdle()           {}
-func (*borrowedSessions) spare(time.Duration)  {}
+func (*borrowedSessions) trim(int) bool        { return false }
+func (*borrowedSessions) spare(store.Claim)    {}
 func (*borrowedSessions) held(store.Claim)     {}
 func (*borrowedSessions) released(store.Claim) {}
 func (*borrowedSessions) close() error         { return nil }

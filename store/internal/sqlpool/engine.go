@@ -40,6 +40,10 @@ type Engine struct {
 	// statement that was sent counts as unknown.
 	NotApplied func(error) bool
 
+	// Stale reports whether an error means that the connection leads to a node that has changed its role. The other
+	// connections of an application's pool probably do too, although they respond to pings.
+	Stale func(error) bool
+
 	// Failed is called with the error of each failed Query.
 	Failed func(error)
 

@@ -73,14 +73,15 @@ type demand struct {
 	limit    time.Duration // how long it waits at most for sessions that do not respond
 }
 
-func newDemand(ctx context.Context, p Priority) demand {
-	d := demand{priority: p, since: time.Now(), limit: maxStall}
-	if p == Renewing {
+func newDemand(ctx context.Context, c Call) demand {
+	d := demand{priority: c.Priority, since: time.Now(), limit: maxStall}
+	if c.Priority == Renewing {
 		d.limit = renewalStall
 		if deadline, ok := ctx.Deadline(); ok {
-			d.limit = min(d.limit, time.Until(deadline)/2)
+			d.limit = min(d.limit, (c.waited+time.Until(deadline))/2)
 		}
 	}
+	d.limit -= c.waited
 	return d
 }
 

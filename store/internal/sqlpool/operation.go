@@ -15,6 +15,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/internal/share"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 )
 
 const (
@@ -182,15 +183,19 @@ func (o *Operation[R, A]) askAgain(ctx context.Context, c R, r reply[R, A]) (non
 // time.
 func (o *Operation[R, A]) AwaitRow(ctx context.Context, e Exchange[A]) (none A, _ error) {
 	if o.awaiting.Acquire(ctx, 1) != nil {
-		return none, o.pool.fault(ctx, o.statements.Op, false, errCrowded(ctx))
+		return none, o.pool.fault(ctx, o.statements.Op, false, budget.Crowded(ctx))
 	}
 	defer o.awaiting.Release(1)
-	return o.Alone(ctx, e)
+	return o.alone(ctx, Call{waitsForRow: true}, e)
 }
 
 // Alone sends the statement for a single claim, bypassing the queue.
-func (o *Operation[R, A]) Alone(ctx context.Context, e Exchange[A]) (none A, _ error) {
-	responses, err := o.run(ctx, func() (Exchange[A], int) { return e, 1 })
+func (o *Operation[R, A]) Alone(ctx context.Context, e Exchange[A]) (A, error) {
+	return o.alone(ctx, Call{}, e)
+}
+
+func (o *Operation[R, A]) alone(ctx context.Context, c Call, e Exchange[A]) (none A, _ error) {
+	responses, err := o.run(ctx, c, func() (Exchange[A], int) { return e, 1 })
 	if err != nil {
 		return none, err
 	}
@@ -206,7 +211,7 @@ func (o *Operation[R, A]) send(ctx context.Context, take func() []R) ([]reply[R,
 		err = o.statements.Prepare(ctx)
 	}
 	if err == nil {
-		responses, err = o.run(ctx, func() (Exchange[A], int) {
+		responses, err = o.run(ctx, Call{}, func() (Exchange[A], int) {
 			claims := take()
 			if len(claims) > 1 {
 				return o.statements.Many(claims), len(claims)
@@ -255,9 +260,9 @@ func (o *Operation[R, A]) split(n int, err error) []reply[R, A] {
 }
 
 // run takes a session and only then builds the statement, so that callers who arrive in the meantime are included.
-func (o *Operation[R, A]) run(ctx context.Context, prepare func() (e Exchange[A], claims int)) (responses []*A, err error) {
+func (o *Operation[R, A]) run(ctx context.Context, c Call, prepare func() (e Exchange[A], claims int)) (responses []*A, err error) {
 	var e Exchange[A]
-	c := Call{Op: o.statements.Op, Priority: o.statements.Priority, Frequent: true}
+	c.Op, c.Priority, c.Frequent = o.statements.Op, o.statements.Priority, true
 	c.compose = func() (string, []any, int) {
 		var claims int
 		e, claims = prepare()

@@ -5,15 +5,12 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
-	"github.com/aaravsoft/leasehold/store/internal/liveness"
 )
 
 // ownSessions manages the sessions of a pool from [Open]. A call that finds no idle session waits for the next one that
@@ -30,11 +27,13 @@ type ownSessions struct {
 
 	mu        sync.Mutex
 	closed    bool
-	count     int                  // sessions that are idle or in use
-	idle      []*session           // in order of their last use
-	waiting   []*waiter            // by priority, and then in order of arrival
-	leases    map[string]time.Time // the expiry of each held lease whose TTL exceeds maxIdle, by owner ID
-	responded time.Time            // when a session last responded
+	count     int        // sessions that are idle or in use
+	idle      []*session // in order of their last use
+	waiting   []*waiter  // by priority, and then in order of arrival
+	pinging   int        // sessions that are being pinged, and may be dead
+	long      leases     // the held leases whose TTL exceeds maxIdle
+	renewed   leases     // the held leases that have been renewed, and want a spare session
+	responded time.Time  // when a session last responded
 	growth    growth
 	grower    *time.Timer // calls grow
 	reaper    *time.Timer // calls reap
@@ -50,7 +49,7 @@ type waiter struct {
 }
 
 func newOwnSessions(c driver.Connector, e Engine, size int) *ownSessions {
-	o := &ownSessions{db: sql.OpenDB(c), engine: e, size: size, maxIdle: dial.MaxIdle, leases: map[string]time.Time{}}
+	o := &ownSessions{db: sql.OpenDB(c), engine: e, size: size, maxIdle: dial.MaxIdle, long: leases{}, renewed: leases{}}
 	o.db.SetMaxIdleConns(0)
 	o.ctx, o.cancel = context.WithCancel(context.Background())
 	o.grower, o.reaper = o.newTimer(o.grow), o.newTimer(o.reap)
@@ -70,7 +69,7 @@ func (o *ownSessions) newTimer(f func()) *time.Timer {
 
 func (o *ownSessions) take(ctx context.Context, c Call) (*session, error) {
 	for ctx.Err() == nil {
-		s, err := o.wait(ctx, c.Priority)
+		s, err := o.wait(ctx, c)
 		if err != nil {
 			return nil, err
 		}
@@ -83,7 +82,7 @@ func (o *ownSessions) take(ctx context.Context, c Call) (*session, error) {
 }
 
 // wait returns an idle session, or the next one that becomes free.
-func (o *ownSessions) wait(ctx context.Context, p Priority) (*session, error) {
+func (o *ownSessions) wait(ctx context.Context, c Call) (*session, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.closed {
@@ -94,9 +93,9 @@ func (o *ownSessions) wait(ctx context.Context, p Priority) (*session, error) {
 		o.idle = o.idle[:n-1]
 		return s, nil
 	}
-	w := &waiter{demand: newDemand(ctx, p), ready: make(chan struct{})}
+	w := &waiter{demand: newDemand(ctx, c), ready: make(chan struct{})}
 	at := len(o.waiting)
-	for at > 0 && o.waiting[at-1].priority < p {
+	for at > 0 && o.waiting[at-1].priority < c.Priority {
 		at--
 	}
 	o.waiting = slices.Insert(o.waiting, at, w)
@@ -120,7 +119,7 @@ func (o *ownSessions) wait(ctx context.Context, p Priority) (*session, error) {
 	case o.growth.failure != nil:
 		return nil, fmt.Errorf("%w while other calls used the connections, and a new one failed: %w", ctx.Err(), o.growth.failure)
 	}
-	return nil, errCrowded(ctx)
+	return nil, budget.Crowded(ctx)
 }
 
 func (o *ownSessions) put(s *session, result outcome) {
@@ -182,87 +181,6 @@ func (o *ownSessions) loggingIn() bool {
 	return len(o.growth.logins) > 0
 }
 
-func (o *ownSessions) closeIdle() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.closeIdleIf(func(*session) bool { return true })
-}
-
-// takeIdle takes the idle sessions out of the pool, for a [liveness.Monitor].
-func (o *ownSessions) takeIdle() (pings []liveness.Ping, full bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for _, s := range o.idle {
-		pings = append(pings, func(ctx context.Context) {
-			if s.conn.PingContext(ctx) != nil {
-				o.discard(s)
-				return
-			}
-			o.mu.Lock()
-			defer o.mu.Unlock()
-			o.offer(s)
-		})
-	}
-	o.idle = nil
-	return pings, o.count >= o.size
-}
-
-// closeIdleIf closes the idle sessions for which unwanted returns true. o.mu must be held.
-func (o *ownSessions) closeIdleIf(unwanted func(*session) bool) {
-	o.idle = slices.DeleteFunc(o.idle, func(s *session) bool {
-		if !unwanted(s) {
-			return false
-		}
-		s.close()
-		o.count--
-		return true
-	})
-}
-
-// reap closes the sessions that have been idle for maxIdle. While a lease is held it keeps the last one, because the
-// server may reject logins when the renewal is due. o.mu must be held.
-func (o *ownSessions) reap() {
-	now := time.Now()
-	maps.DeleteFunc(o.leases, func(_ string, end time.Time) bool { return end.Before(now) })
-	o.closeIdleIf(func(s *session) bool {
-		return now.Sub(s.used) >= o.maxIdle && (o.count > 1 || len(o.leases) == 0)
-	})
-	if len(o.idle) > 0 {
-		next := o.maxIdle - now.Sub(o.idle[0].used)
-		if next <= 0 { // the session is kept for a lease
-			next = o.maxIdle
-		}
-		o.reaper.Reset(next)
-	}
-}
-
-// maxLeases bounds the memory that is used for leases that are never released.
-const maxLeases = 1000
-
-func (o *ownSessions) held(c store.Claim) {
-	if c.TTL <= o.maxIdle {
-		return // its renewals keep a session in use
-	}
-	if strings.HasPrefix(c.Name, store.Records) || store.IsFinished(c.Owner) {
-		return // a job's record or a pause lasts for weeks, but nobody renews or releases it
-	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.leases[strings.Clone(c.Owner)] = time.Now().Add(c.TTL)
-	if len(o.leases) > maxLeases {
-		for owner := range o.leases { // any lease will do, because its next renewal adds it again
-			delete(o.leases, owner)
-			break
-		}
-	}
-}
-
-func (o *ownSessions) released(c store.Claim) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	delete(o.leases, c.Owner)
-}
-
 // grow opens a session if the waiting calls need one now, or sets the timer for when they will. It runs after every
 // call and every login, so it is also the place that tells close that the last of them has finished. o.mu must be held.
 func (o *ownSessions) grow() {
@@ -293,16 +211,6 @@ func (o *ownSessions) grow() {
 func (o *ownSessions) needsAnotherLogin(w *waiter) bool {
 	overdue := w.since.Sub(o.growth.overdueAt(w.priority))
 	return overdue >= slowToken || overdue >= 0 && (w.priority == Renewing || o.engine.WaitsForToken == nil || !o.engine.WaitsForToken())
-}
-
-func (o *ownSessions) spare(ttl time.Duration) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	refused := o.growth.failure != nil && time.Since(o.growth.ended) < retryReplacement
-	backingOff := ttl >= shortLease && time.Now().Before(o.growth.backoffEnd)
-	if o.count < min(2, o.size) && len(o.growth.logins) == 0 && !refused && !backingOff {
-		o.open(nil)
-	}
 }
 
 // replaceIfOld starts to replace a session that has reached [dial.MaxAge]. The old session stays in use until its

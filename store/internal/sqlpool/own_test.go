@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/handle"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
@@ -217,9 +218,11 @@ func TestEachSessionIsClosedWhenItHasBeenIdleLongEnough(t *testing.T) {
 func TestOnlyALeaseThatWillBeRenewedKeepsASession(t *testing.T) {
 	owner := store.NewOwner("test")
 	for c, kept := range map[store.Claim]int64{
-		{Name: "job", Owner: owner, TTL: time.Hour}:                      1,
-		{Name: store.Records + "job", Owner: owner, TTL: time.Hour}:      0,
-		{Name: "job", Owner: store.FinishedOwner(owner), TTL: time.Hour}: 0,
+		{Name: "job", Owner: handle.Handle{}.NewDetachedOwner("test"), TTL: time.Hour}: 0,
+		{Name: "job", Owner: handle.Handle{}.NewBorrowedOwner("test"), TTL: time.Hour}: 1,
+		{Name: "job", Owner: owner, TTL: time.Hour}:                                    1,
+		{Name: store.Records + "job", Owner: owner, TTL: time.Hour}:                    0,
+		{Name: "job", Owner: store.FinishedOwner(owner), TTL: time.Hour}:               0,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			o, server := newSessions(t, nil)
@@ -229,4 +232,30 @@ func TestOnlyALeaseThatWillBeRenewedKeepsASession(t *testing.T) {
 			assert.Equal(t, kept, server.open.Load(), "%+v", c)
 		})
 	}
+}
+
+func TestTrim(t *testing.T) {
+	bubble(t, "the spare session stays until the lease ends", func(t *testing.T) {
+		o, server := newSessions(t, nil)
+		for _, s := range []*session{take(t, o), take(t, o), take(t, o)} {
+			o.put(s, worked)
+		}
+		c := store.Claim{Name: "job", Owner: store.NewOwner("test"), TTL: time.Minute}
+		o.spare(c)
+		assert.True(t, o.trim(1))
+		assert.EqualValues(t, 2, server.open.Load())
+		o.released(c)
+		assert.False(t, o.trim(1))
+		assert.EqualValues(t, 1, server.open.Load())
+	})
+	bubble(t, "a session that may be dead does not replace one that works", func(t *testing.T) {
+		o, server := newSessions(t, nil)
+		o.put(take(t, o), worked)
+		pings, _ := o.takeIdle()
+		o.put(take(t, o), worked)
+		assert.True(t, o.trim(1))
+		assert.EqualValues(t, 2, server.open.Load())
+		pings[0](t.Context())
+		assert.False(t, o.trim(1))
+	})
 }

@@ -13,12 +13,9 @@
 // of the sessions. With the default of 48, acquisitions and reads use at most 16, and together with releases at most
 // 32. The rest are left to renewals.
 //
-// A call that finds no idle session waits for whichever comes first: a session that another call returns, or a new one.
-// The pool opens new sessions one at a time, and backs off if they are expensive (see growth.go).
-//
-// For example, suppose that 200 handlers call Lock on a pool with one session. An [Operation] combines their claims
-// into one or two batched statements. The second statement finds no idle session, so it waits, and the pool starts one
-// login. If a renewal arrives now, it goes to the front of the queue and gets the next session that becomes free.
+// Within those limits, package budget decides how many calls run at once. If a call that it admits finds no idle session,
+// the call waits for whichever comes first: a session that another call returns, or a new one. The pool opens new sessions
+// one at a time, and backs off if they are expensive (see growth.go).
 package sqlpool
 
 import (
@@ -30,11 +27,10 @@ import (
 	"fmt"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/liveness"
 )
 
@@ -57,9 +53,8 @@ type Pool struct {
 	borrowed bool // db belongs to the application
 	sessions sessions
 
-	// These semaphores keep sessions free for the calls of a higher priority.
-	shares                shares
-	ordinary, notRenewals *semaphore.Weighted
+	shares shares
+	budget *budget.Budget
 
 	history servererr.History
 	monitor *liveness.Monitor
@@ -108,7 +103,9 @@ func newPool(db *sql.DB, s sessions, cfg Config, l shares) *Pool {
 		p.history.Limit = servererr.MaxReplicaOutage
 		l.notRenewals = min(l.notRenewals, l.all-1) // on a replica, these calls confirm grants
 	}
-	p.notRenewals, p.ordinary = semaphore.NewWeighted(int64(max(1, l.notRenewals))), semaphore.NewWeighted(int64(max(1, l.ordinary)))
+	p.budget = budget.New(budget.Config{
+		NotRenewals: l.notRenewals, Ordinary: l.ordinary, Trim: s.trim, Check: func(began time.Time) { p.monitor.Check(began) },
+	})
 	p.open, p.cancel = context.WithCancel(context.Background())
 	return p
 }
@@ -129,19 +126,26 @@ func (p *Pool) LoggingIn() bool { return p.sessions.loggingIn() }
 // or expires, however long the time between its renewals is.
 func (p *Pool) Held(c store.Claim) { p.sessions.held(c) }
 
-// Released undoes [Pool.Held].
+// Released undoes [Pool.Held] and [Pool.Spare].
 func (p *Pool) Released(c store.Claim) { p.sessions.released(c) }
 
-// Spare opens a second session, if there is none, for the renewals of a lease with the given TTL. If the first session
+// Spare opens a second session, if there is none, for the renewals of a lease, until it ends. If the first session
 // hangs, a renewal then does not have to wait for a login, which can take seconds.
-func (p *Pool) Spare(ttl time.Duration) { p.sessions.spare(ttl) }
+func (p *Pool) Spare(c store.Claim) { p.sessions.spare(c) }
 
 // CloseIdle closes the connections that no call is using, unless they belong to the application.
-func (p *Pool) CloseIdle() { p.sessions.closeIdle() }
+func (p *Pool) CloseIdle() {
+	if !p.borrowed {
+		p.sessions.closeIdle()
+	}
+}
 
 // SetMaxIdle replaces [dial.MaxIdle] in a pool from [Open], so that a test on a real server need not wait for minutes.
 // Call it before the first statement.
 func (p *Pool) SetMaxIdle(d time.Duration) { p.sessions.(*ownSessions).maxIdle = d }
+
+// KeepSurplus is for tests too. See [budget.Budget.KeepSurplus].
+func (p *Pool) KeepSurplus() { p.budget.KeepSurplus() }
 
 // Call describes one round trip.
 type Call struct {
@@ -150,9 +154,12 @@ type Call struct {
 	SQL      string
 	Args     []any
 
-	// compose, if not nil, supplies SQL and Args once the call has a session. It also returns the number of claims in
-	// the statement.
+	// compose, if not nil, supplies SQL, Args and claims once the call has a session.
 	compose func() (sql string, args []any, claims int)
+	claims  int // the number of claims in the statement
+
+	waitsForRow bool          // see [budget.Call]
+	waited      time.Duration // for its turn in the budget
 
 	// Frequent marks a statement that is sent often enough to be worth preparing. See [Engine.Shorten].
 	Frequent bool
@@ -167,15 +174,24 @@ type Call struct {
 	Cancel bool
 }
 
+// need describes the call to the budget.
+func (c Call) need() budget.Call {
+	need := budget.Call{WaitsForRow: c.waitsForRow}
+	switch {
+	case c.Priority == Renewing:
+		need.Kind = budget.Renewal
+	case c.Priority == Releasing:
+		need.Kind = budget.Release
+	case c.Cancel:
+		need.Kind = budget.Read
+	}
+	return need
+}
+
 // ErrNoResult is the cause of an error if a batch has returned no result set, not even an empty one.
 var ErrNoResult = errors.New("the server's response is incomplete")
 
 var errSilence = fmt.Errorf("no response within %v", limits.Silence)
-
-// errCrowded returns the error of a call whose context was canceled while all the sessions that it may use were busy.
-func errCrowded(ctx context.Context) error {
-	return fmt.Errorf("%w while other calls used the connections", ctx.Err())
-}
 
 // Query sends a SQL batch. It calls begin before each result set, and scan for each row. Callers usually reset their
 // variables in begin, because only the last result set is theirs and earlier ones come from triggers. Query always
@@ -189,17 +205,22 @@ func (p *Pool) Query(ctx context.Context, c Call, begin func(), scan func(*sql.R
 	if ctx.Err() != nil {
 		return p.fault(ctx, c.Op, false, ctx.Err())
 	}
-	if !p.enter(ctx, c.Priority) {
-		return p.fault(ctx, c.Op, false, errCrowded(ctx))
+	turn, err := p.budget.Enter(ctx, c.need())
+	if err != nil {
+		return p.fault(ctx, c.Op, false, err)
 	}
-	defer p.leave(c.Priority)
-	sent, err := p.send(ctx, c, begin, scan)
+	defer func() { p.budget.Leave(turn, c.claims, err) }()
+	c.waited = turn.Waited()
+	sent, err := p.send(ctx, &c, begin, scan)
 	if !sent && errors.Is(err, driver.ErrBadConn) {
-		sent, err = p.send(ctx, c, begin, scan)
+		sent, err = p.send(ctx, &c, begin, scan)
 	}
 	if err == nil {
 		p.history.Succeeded()
 		return nil
+	}
+	if p.borrowed && sent && p.engine.Stale != nil && p.engine.Stale(err) && p.monitor.MayPurge() {
+		p.sessions.closeIdle()
 	}
 	if p.engine.Failed != nil {
 		p.engine.Failed(err)
@@ -210,10 +231,11 @@ func (p *Pool) Query(ctx context.Context, c Call, begin func(), scan func(*sql.R
 // Use calls f with a session, for work that does not fit [Pool.Query]. It counts as an ordinary call, and f must
 // enforce its own timeout. Errors are classified as in Query.
 func (p *Pool) Use(ctx context.Context, op string, f func(*sql.Conn) error) error {
-	if !p.enter(ctx, Ordinary) {
-		return p.fault(ctx, op, false, errCrowded(ctx))
+	turn, err := p.budget.Enter(ctx, budget.Call{Kind: budget.Read})
+	if err != nil {
+		return p.fault(ctx, op, false, err)
 	}
-	defer p.leave(Ordinary)
+	defer func() { p.budget.Leave(turn, 0, err) }()
 	s, err := p.sessions.take(ctx, Call{Cancel: true})
 	if err != nil {
 		return p.fault(ctx, op, false, err)
@@ -225,41 +247,21 @@ func (p *Pool) Use(ctx context.Context, op string, f func(*sql.Conn) error) erro
 	return nil
 }
 
-// enter waits until the share of the given priority has room for another call. It returns false if ctx is canceled
-// first.
-func (p *Pool) enter(ctx context.Context, priority Priority) bool {
-	if priority == Ordinary && p.ordinary.Acquire(ctx, 1) != nil {
-		return false
-	}
-	entered := priority == Renewing || p.notRenewals.Acquire(ctx, 1) == nil
-	if !entered && priority == Ordinary {
-		p.ordinary.Release(1)
-	}
-	return entered
-}
-
-func (p *Pool) leave(priority Priority) {
-	if priority != Renewing {
-		p.notRenewals.Release(1)
-	}
-	if priority == Ordinary {
-		p.ordinary.Release(1)
-	}
-}
-
 // send takes a session and runs the call on it. It reports whether the server may have received the statement.
-func (p *Pool) send(ctx context.Context, c Call, begin func(), scan func(*sql.Rows) error) (sent bool, err error) {
+func (p *Pool) send(ctx context.Context, c *Call, begin func(), scan func(*sql.Rows) error) (sent bool, err error) {
+	if p.open.Err() != nil { // the pool was closed while the call waited
+		return false, errClosed
+	}
 	defer p.monitor.Watch()()
-	s, err := p.sessions.take(ctx, c)
+	s, err := p.sessions.take(ctx, *c)
 	if err != nil {
 		return false, err
 	}
-	var claims int
-	defer func() { p.sessions.put(s, p.engine.judge(err, claims)) }()
-	ctx, end := p.statementContext(ctx, c)
+	defer func() { p.sessions.put(s, p.engine.judge(err, c.claims)) }()
+	ctx, end := p.statementContext(ctx, *c)
 	defer end()
 	if c.compose != nil {
-		c.SQL, c.Args, claims = c.compose()
+		c.SQL, c.Args, c.claims = c.compose()
 	}
 	// The application's pool resets a session after each call, which discards prepared statements.
 	if c.Frequent && p.engine.Shorten != nil && !p.borrowed {
@@ -378,6 +380,7 @@ func (p *Pool) fault(ctx context.Context, op string, sent bool, err error) error
 // Close rejects further calls, and closes the connections unless they belong to the application.
 func (p *Pool) Close() error {
 	p.cancel()
+	p.budget.Close()
 	defer p.monitor.Stop()
 	return p.sessions.close()
 }

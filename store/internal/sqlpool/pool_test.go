@@ -15,6 +15,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/backoff"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
@@ -50,7 +51,7 @@ func TestHeldLocksComeFirstInPoolsOfAnySize(t *testing.T) {
 			borrowed, replica bool
 			crowd             []Priority
 			first             Priority
-			atOnce            bool // otherwise it gets the next free session
+			atOnce            bool // it gets a session of its own, and not the next free one
 		}{
 			{crowd: []Priority{Ordinary, Releasing}, first: Renewing, atOnce: size > 1},
 			{crowd: []Priority{Ordinary}, first: Releasing, atOnce: size > 2},
@@ -78,9 +79,11 @@ func TestHeldLocksComeFirstInPoolsOfAnySize(t *testing.T) {
 					time.Sleep(100 * time.Millisecond)
 					began, longest := time.Now(), time.Second
 					if test.atOnce {
-						longest = 0
+						longest = budget.Patience
 					}
-					require.NoError(t, ask(ctx, p, Call{Priority: test.first}))
+					hurried, cancel := context.WithTimeout(ctx, 2*longest)
+					require.NoError(t, ask(hurried, p, Call{Priority: test.first}))
+					cancel()
 					assert.LessOrEqual(t, time.Since(began), longest)
 				}
 				assert.LessOrEqual(t, s.open.Load(), int64(size))
@@ -104,7 +107,7 @@ func TestSlowLoginsDoNotExceedMaxConns(t *testing.T) {
 		}
 		finish()
 		synctest.Wait()
-		p.Spare(time.Second)
+		p.Spare(store.Claim{Name: "job", Owner: "web/1", TTL: time.Second})
 		synctest.Wait()
 		assert.EqualValues(t, 3, s.logins.Load())
 		assert.EqualValues(t, 1, s.open.Load())
@@ -125,7 +128,7 @@ func TestCallerWhoLeavesDoesNotCostTheLastSession(t *testing.T) {
 		defer p.Close()
 		require.NoError(t, ask(t.Context(), p, Call{Priority: Renewing}))
 		refused.Store(true)
-		p.Spare(time.Second)
+		p.Spare(store.Claim{Name: "job", Owner: "web/1", TTL: time.Second})
 		synctest.Wait()
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)

@@ -18,10 +18,13 @@ type sessions interface {
 	// irreplaceable reports whether there is only one session, and the last login has failed.
 	irreplaceable() bool
 
-	// See the methods of [Pool].
+	// closeIdle closes the sessions that no call is using, and trim implements [budget.Config.Trim].
 	closeIdle()
+	trim(keep int) (more bool)
+
+	// See the methods of [Pool].
 	loggingIn() bool
-	spare(ttl time.Duration)
+	spare(store.Claim)
 	held(store.Claim)
 	released(store.Claim)
 	close() error

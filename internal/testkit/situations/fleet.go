@@ -1,0 +1,123 @@
+package situations
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
+	"github.com/aaravsoft/leasehold/mutex"
+)
+
+// Fleet is a server with its default connection limit, which many quiet processes share with their application. No other
+// test may use it.
+type Fleet struct {
+	// Open returns the store of another process, which connects through Network. The table exists.
+	Open    func() Store
+	Network Network
+
+	// Sessions returns how many sessions the stores have on the server.
+	Sessions func() int
+
+	// Bystander logs in as the application, which has no reserved connections, and commits a change.
+	Bystander func() error
+
+	// StallCommits makes all commits wait until the function that it returns is called.
+	StallCommits func() (undo func())
+
+	// Restart ends all sessions, and returns when the server accepts new ones.
+	Restart func()
+}
+
+const (
+	stall        = 2 * time.Second
+	requestEvery = 200 * time.Millisecond
+)
+
+// Test takes the fleet through a commit stall, a network stall and a restart, and watches it from the application's side.
+func (f Fleet) Test(t *testing.T) {
+	r := &fleetRun{Fleet: f, t: t}
+	for range pace.Scale(40, 8) {
+		// The held lock is renewed during each fault, and outlasts a slow restart.
+		c, err := mutex.New(f.Open(), mutex.Config{TTL: 10 * time.Minute, Renew: stall})
+		require.NoError(t, err)
+		t.Cleanup(func() { assert.NoError(t, c.Close(context.Background())) })
+		r.clients = append(r.clients, c)
+	}
+	held, err := r.clients[0].Lock(t.Context(), "held")
+	require.NoError(t, err)
+	defer func() { assert.NoError(t, held.Unlock()) }()
+	r.settle("the start")
+	r.disturb("a commit stall", f.StallCommits)
+	r.disturb("a network stall", f.Network.Stall)
+	r.disturb("a restart", func() func() {
+		accept := f.Network.Refuse()
+		f.Restart()
+		return accept
+	})
+}
+
+type fleetRun struct {
+	Fleet
+	t       *testing.T
+	clients []*mutex.Client
+	names   atomic.Int64
+}
+
+func (r *fleetRun) request(c *mutex.Client) {
+	g, err := c.Lock(r.t.Context(), fmt.Sprint("order/", r.names.Add(1)), mutex.WithWait(5*time.Minute))
+	if assert.NoError(r.t, err) {
+		assert.NotErrorIs(r.t, g.Unlock(), mutex.ErrLost) // it may time out on a busy machine
+	}
+}
+
+// disturb injects a fault. As in a real service, requests keep arriving although the earlier ones have not returned.
+func (r *fleetRun) disturb(fault string, begin func() (undo func())) {
+	undo := begin()
+	began := time.Now()
+	var requests sync.WaitGroup
+	for range stall / requestEvery {
+		for _, c := range r.clients {
+			requests.Go(func() { r.request(c) })
+		}
+		time.Sleep(requestEvery)
+	}
+	during := r.Sessions()
+	undo()
+	requests.Wait()
+	after, login := r.Sessions(), r.Bystander()
+	r.t.Logf("%s: %d sessions during it, and %d after it", fault, during, after)
+
+	// If the machine is so busy that the backlog takes seconds, the stores see another stall, and may add another session.
+	if took := time.Since(began); took > 3*stall {
+		r.t.Logf("%s and its backlog took %v, so only the recovery is checked", fault, took)
+	} else {
+		n := len(r.clients)
+		assert.LessOrEqual(r.t, max(during, after), 2*n+n/4, "%s adds about one session to each process", fault)
+		assert.NoError(r.t, login, "the application right after %s", fault)
+	}
+	r.settle(fault)
+}
+
+// settle keeps the clients in use until each has one session. The holder of the long lock may have a reserve.
+func (r *fleetRun) settle(event string) {
+	for rounds := 0; ; rounds++ {
+		for _, c := range r.clients {
+			r.request(c)
+		}
+		sessions := r.Sessions()
+		if sessions <= len(r.clients)+1 {
+			r.t.Logf("%d rounds after %s, %d processes have %d sessions", rounds, event, len(r.clients), sessions)
+			break
+		}
+		require.Less(r.t, rounds, 60, "%d sessions remain after %s", sessions, event)
+		time.Sleep(time.Second)
+	}
+	require.NoError(r.t, r.Bystander(), "the application after %s", event)
+}

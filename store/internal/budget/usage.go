@@ -1,0 +1,173 @@
+package budget
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// Patience is how long a call waits for a busy connection before it may use another one. A healthy server responds
+	// sooner, and a login would cost that server more than many statements do.
+	Patience = 100 * time.Millisecond
+
+	// LongStall is how long the running calls must hang before a call may exceed the budget.
+	LongStall = 3 * time.Second
+
+	// Period is the time over which the need for connections is measured. A surplus lasts for two periods at most.
+	Period = 4 * time.Second
+
+	// A connection is needed if it is in use for minUse of a period. The calls of a quiet process also overlap now and then,
+	// so a surplus connection would never be closed if any use counted.
+	minUse = Period / 20
+
+	// The budget grows when busyRequests have waited for each other within busyWindow, or without a break. The backlog of a
+	// quiet process after a stall is smaller than that.
+	busyRequests = 100
+	busyWindow   = time.Second
+)
+
+// usage is the state from which a [Budget] decides. It reads no clock.
+type usage struct {
+	size    int     // how many calls may run without a further reason
+	running []*Turn // in order of their start
+
+	stalled bool          // no write has succeeded since the latest probe started
+	slowest time.Duration // the longest time that a successful call has taken lately
+
+	crowded      int // requests that have waited for each other
+	crowdedSince time.Time
+
+	spent   []time.Duration // spent[n] is how long exactly n calls have run in this period
+	changed time.Time       // up to when spent is complete
+}
+
+// reason says why a call may start.
+type reason int
+
+const (
+	fits      reason = iota // the budget has room
+	probe                   // the budget grows for the call
+	exception               // the call exceeds the budget, so no acquisition inherits its connection
+	never                   // the call has to wait for another one to end
+)
+
+// due returns when and why a waiting call may start, if no running call ends first.
+func (u *usage) due(t *Turn) (time.Time, reason) {
+	if len(u.running) < u.size {
+		return t.arrived, fits
+	}
+	var prompt int // calls that a healthy server responds to at once
+	var newest, newestOfKind time.Time
+	for _, r := range u.running {
+		if !r.WaitsForRow {
+			prompt, newest = prompt+1, r.started
+		}
+		if r.Kind == t.Kind && !r.WaitsForRow {
+			newestOfKind = r.started
+		}
+	}
+	patient := t.arrived.Add(min(Patience, t.longestWait))
+	if prompt < 2 {
+		return patient, probe
+	}
+	at, why := time.Time{}, never
+	switch {
+	case t.Kind == Renewal:
+		// Only another renewal delays a renewal beyond Patience, and never by more than half of its timeout. The retry of a
+		// renewal that has timed out is not delayed by the earlier attempt.
+		at, why = earlier(t.arrived, newestOfKind).Add(t.longestWait), exception
+	case t.Kind != Acquisition && newestOfKind.IsZero():
+		at, why = earlier(t.arrived, newest).Add(t.longestWait), exception
+	}
+	// A server that is overloaded, or works off the backlog of a stall, must not look like a series of new stalls.
+	if next := newest.Add(max(Patience, 4*u.slowest)); !u.stalled && (why == never || next.Before(at)) {
+		at, why = next, probe
+	}
+	return later(at, patient), why
+}
+
+// start records that a call begins to use a connection.
+func (u *usage) start(t *Turn, why reason, now time.Time) {
+	u.measure(now)
+	if why != fits {
+		t.behind = u.running[len(u.running)-1].started
+	}
+	t.started, t.why = now, why
+	u.running = append(u.running, t)
+	if why == probe {
+		u.size, u.stalled = u.size+1, true
+	}
+}
+
+// end records that a call has served some requests, or none if it has failed. waiting is the number of waiting calls.
+func (u *usage) end(t *Turn, served, waiting int, now time.Time) {
+	u.measure(now)
+	u.running = slices.DeleteFunc(u.running, func(r *Turn) bool { return r == t })
+	took := now.Sub(t.started)
+	if served == 0 && took >= Patience { // a quick failure, as for a locked row, is no sign of a stall
+		return
+	}
+	if !t.WaitsForRow {
+		u.slowest = max(u.slowest, took)
+	}
+	if served > 0 && t.Kind != Read && t.why != exception { // reads and some releases succeed even while commits stall
+		u.stalled = false
+	}
+	if waiting > 0 {
+		u.crowded += max(served, waiting)
+	} else if now.Sub(u.crowdedSince) > busyWindow {
+		u.crowded, u.crowdedSince = 0, now
+	}
+	if u.crowded >= busyRequests {
+		u.size, u.crowded, u.crowdedSince = u.size+1, 0, now
+	}
+}
+
+// measure brings spent up to date.
+func (u *usage) measure(now time.Time) {
+	if n := len(u.running); n > 0 {
+		for len(u.spent) <= n {
+			u.spent = append(u.spent, 0)
+		}
+		u.spent[n] += now.Sub(u.changed)
+	}
+	u.changed = now
+}
+
+// shrink ends a period, and returns how many connections are needed.
+func (u *usage) shrink(now time.Time) (needed int) {
+	u.measure(now)
+	needed = 1
+	for _, r := range u.running {
+		if now.Sub(r.started) >= minUse { // its connection may be dead, and must not be the one that remains
+			needed++
+		}
+	}
+	var use time.Duration
+	for n, spent := range slices.Backward(u.spent) {
+		if use += spent; use >= minUse {
+			needed = max(needed, n)
+		}
+	}
+	clear(u.spent)
+	u.slowest /= 4
+	if len(u.running) == 0 { // small bursts do not add up
+		u.crowded = 0
+	}
+	u.size = min(u.size, needed)
+	return needed
+}
+
+func earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
+	}
+	return b
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

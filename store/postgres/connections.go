@@ -1,0 +1,96 @@
+package postgres
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/aaravsoft/leasehold/internal/backoff"
+	"github.com/aaravsoft/leasehold/store/internal/liveness"
+)
+
+// take returns a connection for a call.
+func (p *pool) take(ctx context.Context, c request) (*pgxpool.Conn, error) {
+	switch {
+	case !p.own || p.replica:
+		return p.Acquire(ctx)
+	case !c.release && !c.other: // a renewal would starve in the driver's pool, because waiting calls get freed connections first
+		return p.waiters.wait(ctx, p.waiters.renewals)
+	case p.Stat().IdleConns() > 0:
+		return p.Acquire(ctx)
+	case c.other:
+		return p.waiters.wait(ctx, p.waiters.others)
+	}
+	return p.waiters.wait(ctx, p.waiters.releases)
+}
+
+// login returns an idle connection or a new one, for [waiters]. A server that refuses new connections may still serve the
+// existing ones. So while any of those are left, login delays its error, and the waiting call gets the next free connection.
+func (p *pool) login() (*pgxpool.Conn, error) {
+	conn, err := p.Acquire(p.life)
+	for failed := time.Now(); err != nil && !p.closed.Load() && time.Since(failed) < p.grace; {
+		now := p.Stat()
+		if now.IdleConns() > 0 {
+			conn, err = p.Acquire(p.life)
+		} else if now.AcquiredConns() == 0 || !backoff.Sleep(p.life, briefly) {
+			break
+		}
+	}
+	return conn, err
+}
+
+// giveBack hands a connection to a call that waits for one, or returns it to the pool.
+func (p *pool) giveBack(conn *pgxpool.Conn) {
+	if session := conn.Conn().PgConn(); p.own && !session.IsClosed() && session.TxStatus() == 'I' {
+		p.waiters.give(conn)
+	} else {
+		conn.Release()
+	}
+}
+
+// closeIdle closes the idle connections after one has failed, because they may be dead too, or lead to a former
+// primary. It spares the connections in use, whose own calls will test them. Otherwise a slow server would lose all its
+// connections at once.
+func (p *pool) closeIdle() {
+	for _, conn := range p.AcquireAllIdle(p.life) {
+		hangUp(conn.Conn())
+		conn.Release()
+	}
+}
+
+// takeIdle takes the idle connections out of the pool, for a [liveness.Monitor].
+func (p *pool) takeIdle() (pings []liveness.Ping, full bool) {
+	for _, conn := range p.AcquireAllIdle(p.life) {
+		pings = append(pings, func(ctx context.Context) {
+			if conn.Ping(ctx) != nil {
+				_ = conn.Conn().PgConn().Conn().Close() // or the driver would keep the slot while it tries to log out
+			}
+			p.giveBack(conn)
+		})
+	}
+	now := p.Stat()
+	return pings, now.TotalConns() >= now.MaxConns()
+}
+
+// trim implements [budget.Config.Trim].
+func (p *pool) trim(keep int) (more bool) {
+	if !p.own {
+		return false
+	}
+	cfg := p.logins.config
+	keep = max(keep, int(cfg.MinConns), int(cfg.MinIdleConns)) // the driver would open those again
+	if int(p.Stat().TotalConns()) <= keep {
+		return false
+	}
+	// The driver's total includes connections that are being opened, pinged or closed. None of those may be the one that remains.
+	idle := p.AcquireAllIdle(p.life)
+	keep -= int(p.inUse.Load())
+	for i, conn := range idle { // the most recently used comes first
+		if i >= keep {
+			hangUp(conn.Conn())
+		}
+		p.giveBack(conn)
+	}
+	return true
+}

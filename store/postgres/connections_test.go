@@ -1,0 +1,91 @@
+package postgres_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
+	"github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/mutex/mutexpgx"
+	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/postgres"
+)
+
+// onApplicationPool returns a store on a pool with this many connections.
+func onApplicationPool(t *testing.T, size string) (*postgres.Store, *pgxpool.Pool) {
+	t.Helper()
+	dsn := pgtest.Shared(t)
+	pool, err := pgxpool.New(t.Context(), with(dsn, "pool_max_conns", size))
+	require.NoError(t, err)
+	t.Cleanup(pool.Close)
+	s, err := postgres.New(pool, newTable(t, dsn))
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, s.Close()) })
+	return s, pool
+}
+
+func TestStaleConnectionsOfTheApplicationCostOneCall(t *testing.T) {
+	t.Parallel()
+	s, pool := onApplicationPool(t, "6")
+	require.NoError(t, s.EnsureSchema(t.Context()))
+	postgres.StopPings(s) // a connection that is being pinged is not idle
+	var stale []*pgxpool.Conn
+	for range 6 {
+		conn, err := pool.Acquire(t.Context())
+		require.NoError(t, err)
+		_, err = conn.Exec(t.Context(), "SET default_transaction_read_only = on")
+		assert.NoError(t, err)
+		stale = append(stale, conn)
+	}
+	for _, conn := range stale {
+		conn.Release()
+	}
+	_, err := s.Acquire(t.Context(), claim("job", time.Minute))
+	require.ErrorContains(t, err, "25006")
+	_, err = s.Acquire(t.Context(), claim("job", time.Minute))
+	require.NoError(t, err)
+}
+
+func TestBorrowedSessionKeepsItsSettings(t *testing.T) {
+	t.Parallel()
+	s, pool := onApplicationPool(t, "1")
+	postgres.StopPings(s)
+	session := func() (state []string) {
+		require.NoError(t, pool.QueryRow(t.Context(), `SELECT array_agg(name || '=' || setting) || pg_backend_pid()::text
+			FROM pg_settings WHERE name NOT LIKE 'plpgsql.%'`).Scan(&state))
+		return state
+	}
+	before := session()
+	require.NoError(t, s.EnsureSchema(t.Context()))
+	locks, err := mutex.New(s, mutex.Config{})
+	require.NoError(t, err)
+	require.NoError(t, mutexpgx.DoTx(t.Context(), locks, pool, "account", func(context.Context, pgx.Tx) error { return nil }, mutex.WithMinHold(time.Hour)))
+	require.NoError(t, locks.Close(t.Context()))
+	c := claim("job", time.Hour)
+	_, err = s.Acquire(t.Context(), c)
+	require.NoError(t, err)
+	require.NoError(t, first(s.Renew(t.Context(), []store.Claim{c})))
+	require.NoError(t, first(s.Release(t.Context(), []store.Claim{c})))
+	assert.Equal(t, before, session())
+}
+
+func TestCallsShareTheLastConnectionWhileLoginsAreRefused(t *testing.T) {
+	t.Parallel()
+	s, _ := limited(t, stopped(t, pgtest.Shared(t)), "1")
+	postgres.LetStatementsEnd(s)
+	held := claim("held", time.Minute)
+	_, err := s.Acquire(t.Context(), held)
+	require.NoError(t, err)
+	var calls sync.WaitGroup
+	for range 40 {
+		calls.Go(func() { assert.NoError(t, first(s.Renew(t.Context(), []store.Claim{held}))) })
+	}
+	calls.Wait()
+}
