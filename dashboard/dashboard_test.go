@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/dashboard"
+	"github.com/aaravsoft/leasehold/internal/handle"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/breaker"
 	"github.com/aaravsoft/leasehold/store/memory"
@@ -163,5 +164,15 @@ func TestForStoreLooksInsideWrappers(t *testing.T) {
 		opaque := get(dashboard.ForStore(struct{ store.Store }{wrapped}, dashboard.Config{}), "/")
 		assert.Equal(t, http.StatusServiceUnavailable, opaque.Code)
 		assert.Contains(t, words(opaque), "give it an Unwrap method")
+	})
+}
+
+func TestADetachedLockNeedsNoRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := memory.New()
+		_, err := st.Acquire(t.Context(), store.Claim{Name: "deploy", Owner: handle.New("deploy", time.Hour).NewDetachedOwner("web1"), TTL: time.Hour})
+		require.NoError(t, err)
+		time.Sleep(50 * time.Minute)
+		assert.Contains(t, words(get(dashboard.Handler(st, dashboard.Config{}), "/")), "1 held 0 waited for 0 expiring")
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/handle"
 	"github.com/aaravsoft/leasehold/internal/humanize"
 	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/store"
@@ -65,6 +66,8 @@ func stateOf(l store.Lease, label string) (state, why string) {
 		return "failed", "The work did not succeed. The name stays locked for its minimum hold."
 	case store.IsBroken(l.Owner):
 		return "broken", "An operator has taken the lock from its holder. It is free when the holder has stopped."
+	case handle.KindOf(l.Owner).HasHandle():
+		return "held", "The lock belongs to a handle. It lasts until it is released or expires, even if no process renews it."
 	case humanize.Remaining(l) < 0.4: // with any settings, a holder renews while about half of the lease is left, or earlier
 		return "expiring", "The holder should have renewed the lease by now."
 	}

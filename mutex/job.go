@@ -10,6 +10,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/backoff"
 	"github.com/aaravsoft/leasehold/internal/errwrap"
+	"github.com/aaravsoft/leasehold/internal/handle"
 	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/internal/progress"
 	"github.com/aaravsoft/leasehold/internal/storeclock"
@@ -27,8 +28,10 @@ import (
 //
 //   - The job is paused, or an operator has broken the lock of its run.
 //   - The previous run is still working although its hold has ended.
+//   - The lock is detached or borrowed; see [Client.Detach].
 //   - The name is held by other work, which has no minimum hold. Once can detect this only if that work has no history,
-//     and if its TTL plus the time for which it has run is clearly shorter than hold.
+//     and if its TTL plus the time for which it has run is clearly shorter than hold. A run that has a clearly
+//     shorter hold and no history looks the same.
 //
 // The options [WithJoin] and [WithStandby] are rejected with [ErrInvalid], because a tick could run twice with them.
 func (c *Client) Once(ctx context.Context, name string, hold time.Duration, fn func(context.Context) error, opts ...Option) (ran bool, err error) {
@@ -42,15 +45,18 @@ func (c *Client) Once(ctx context.Context, name string, hold time.Duration, fn f
 	switch held, ok := errors.AsType[*HeldError](err); {
 	case ran || !ok || held.Paused() || jobs.IsPausing(held) || store.IsBroken(held.Lease.Owner):
 		return ran, err
+	case handle.KindOf(held.Lease.Owner).HasHandle():
+		return false, fmt.Errorf("%w: the lock belongs to a handle, so this tick may not run on any instance", err)
 	case jobs.Overdue(held, hold):
 		return false, fmt.Errorf("%w: the previous run is still working after its minimum hold of %v, so this tick is skipped", err, hold)
 	case jobs.ShowsHold(held, hold):
 		return false, nil
 	default:
+		backoff.Sleep(ctx, jobs.RecordDue(held))
 		if _, found := c.recordedRun(ctx, held.Lease); found { // a run with a shorter hold, as during a deploy that changes it
 			return false, nil
 		}
-		return false, fmt.Errorf("%w: that is not a run of this job, so this tick may not run on any instance", err)
+		return false, fmt.Errorf("%w: neither its row nor the history shows a run of this job, so this tick may not run on any instance", err)
 	}
 }
 

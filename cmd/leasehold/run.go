@@ -161,11 +161,12 @@ func (a *app) exitAfterJob(o runOptions, err error) error {
 // tellSkipped says why the command does not run. With --held-code 0 it prints nothing if the skip is routine, which
 // means that another run does the work of this tick.
 func (a *app) tellSkipped(o runOptions, gaveUp string, held *store.HeldError, err error) {
+	_, running := errors.AsType[*job.RunningError](err)
 	switch _, ended := errors.AsType[*job.FinishedError](err); {
 	case !ended && o.Slots <= 1 && jobs.Overdue(held, o.MinHold):
 		a.notices.Fault("%sskipped, because the run before is still at work after its minimum hold: %s", gaveUp, o.RefusedBy(err))
 	case o.heldCode != 0,
-		o.MinHold > 0 && !ended && !jobs.ShowsHold(held, o.MinHold), // other work has the name, so no run does this tick
+		o.MinHold > 0 && !ended && !running && !jobs.ShowsHold(held, o.MinHold), // other work has the name, so no run does this tick
 		o.Wait > 0, // A run that has announced its wait also says how the wait ended.
 		held.Paused(), jobs.IsPausing(held), store.IsBroken(held.Lease.Owner):
 		a.notices.Tell("%s%s", gaveUp, o.RefusedBy(err))

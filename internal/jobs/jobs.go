@@ -3,6 +3,7 @@ package jobs
 import (
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/handle"
 	"github.com/aaravsoft/leasehold/internal/humanize"
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/store"
@@ -31,7 +32,7 @@ func FirstWait(hold time.Duration) time.Duration { return max(StoreWait(hold), t
 // In that case no instance does the work of the current tick.
 func Overdue(held *store.HeldError, hold time.Duration) bool {
 	l := held.Lease
-	return hold > 0 && !held.Reserved && !held.Done() && humanize.Since(l, l.Acquired) >= hold
+	return hold > 0 && mayBeRunning(held) && humanize.Since(l, l.Acquired) >= hold
 }
 
 // ShowsHold reports whether a refusal proves that a run has taken the name with a minimum hold of about this length.
@@ -41,7 +42,22 @@ func Overdue(held *store.HeldError, hold time.Duration) bool {
 // be told apart if the hold is not longer than the plain lock's TTL. A tenth of the hold is allowed as a tolerance,
 // because instances may compute their holds, for example as the time until the next full hour.
 func ShowsHold(held *store.HeldError, hold time.Duration) bool {
-	return held.Done() || !held.Reserved && held.Lease.Expires.Sub(held.Lease.Acquired) >= hold-hold/10
+	return held.Done() || mayBeRunning(held) && held.Lease.Expires.Sub(held.Lease.Acquired) >= hold-hold/10
+}
+
+// mayBeRunning reports whether the owner in a refusal could be a run that is still working. A job's lock never has a handle.
+func mayBeRunning(held *store.HeldError) bool {
+	return !held.Reserved && !held.Done() && !handle.KindOf(held.Lease.Owner).HasHandle()
+}
+
+// RecordDue returns how long to wait before the history is asked whether a refusal comes from a run. Instances start a tick
+// at almost the same time, and the one that gets the lock writes its record only afterwards.
+func RecordDue(held *store.HeldError) time.Duration {
+	const usualDelay = 250 * time.Millisecond
+	if !mayBeRunning(held) {
+		return 0
+	}
+	return min(max(usualDelay-humanize.Since(held.Lease, held.Lease.Acquired), 0), usualDelay)
 }
 
 // IsPause reports whether a row is a pause that is still in force.

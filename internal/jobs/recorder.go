@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/call"
+	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -36,6 +37,7 @@ type Recorder struct {
 	names    map[string]bool // the names with a default history; true once a record is stored
 	pending  map[*Record]struct{}
 	reported map[error]bool // the permanent conditions that were passed to cfg.Failed
+	rejects  bool           // the last write has failed with an error without a class; see [Recorder.noteRejection]
 	lost     int            // the number of outcomes that were given up
 	lostWhy  error          // why the first of them was given up
 }
@@ -47,20 +49,21 @@ type RecorderConfig struct {
 	Failed func(name string, err error) // reports a record that is not written; it must not block
 }
 
-// Record is the record of one run. Recorder.mu guards entry.
+// Record is the record of one run. Recorder.mu guards entry and written.
 type Record struct {
 	entry
 	keep      time.Duration
 	byDefault bool // the program has not asked for a history
+	written   bool // a write has succeeded
 	settled   chan struct{}
+	settle    func() // closes settled, and may be called again
 
 	// Only the goroutine that writes the record uses these fields. There is at most one at a time.
-	written  bool   // a write has succeeded
 	doubtful bool   // a write of the beginning had an unknown outcome, so it may still be applied
 	endRow   string // the name of the end's row, if it needs one of its own
 }
 
-// Settled returns a channel that is closed when the outcome of the run is stored, or when the recorder has given up.
+// Settled returns a channel that is closed when the outcome of the run is stored, or when it is not worth waiting for.
 func (rec *Record) Settled() <-chan struct{} { return rec.settled }
 
 // entry is the latest state of a run.
@@ -70,6 +73,9 @@ type entry struct {
 
 	retries     context.Context // a failed write of this state is retried until retries is canceled
 	stopRetries context.CancelFunc
+
+	wanted  context.Context // a write of this state is awaited until wanted is canceled
+	abandon context.CancelFunc
 }
 
 func (e entry) ended() bool { return e.run.Outcome != Running }
@@ -100,6 +106,7 @@ func (r *Recorder) Begin(run Run, keep time.Duration) *Record {
 		return nil
 	}
 	rec := &Record{keep: keep, byDefault: keep < 0, settled: make(chan struct{})}
+	rec.settle = sync.OnceFunc(func() { close(rec.settled) })
 	if rec.byDefault {
 		rec.keep = store.MaxHold
 	}
@@ -113,7 +120,31 @@ func (r *Recorder) End(rec *Record, run Run, cause error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	rec.stopRetries() // the end replaces a beginning that is not written yet
+	if _, writing := r.pending[rec]; writing {
+		time.AfterFunc(limits.MinRelease, rec.abandon) // Unlock waits for the end, which must not queue behind a hung write
+	}
 	r.update(rec, entry{run: run, cause: cause})
+	r.settleIfRejected(rec)
+}
+
+// noteRejection takes the result of each write. An error without a class may come from a wrapper that rejects records, or
+// from an outage. So the records are still retried, but no Unlock waits for them.
+func (r *Recorder) noteRejection(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := r.rejects
+	if r.rejects = call.HadNoClass(err); r.rejects && !before {
+		for rec := range r.pending {
+			r.settleIfRejected(rec)
+		}
+	}
+}
+
+// settleIfRejected is called with mu held. The rejection of a default history is handled by [markRejection].
+func (r *Recorder) settleIfRejected(rec *Record) {
+	if r.rejects && rec.ended() && !rec.written && !rec.byDefault {
+		rec.settle()
+	}
 }
 
 var (
@@ -146,6 +177,7 @@ func (r *Recorder) reportOnce(condition error, name string, err error) {
 // update sets the state of a record, and makes sure that a goroutine writes it. Called with mu held.
 func (r *Recorder) update(rec *Record, e entry) {
 	e.retries, e.stopRetries = context.WithTimeout(r.cfg.Open, longestOutage)
+	e.wanted, e.abandon = context.WithCancel(context.Background())
 	rec.entry = e
 	switch _, writing := r.pending[rec]; {
 	case writing: // the goroutine picks up the new state with its next attempt
@@ -186,6 +218,7 @@ func (r *Recorder) sendWithRetries(rec *Record, e entry) error {
 		}
 		last := e.retries.Err() != nil
 		err := r.send(rec, e)
+		r.noteRejection(err)
 		unavailable := errors.Is(err, store.ErrUnavailable)
 		if r.pacer.observe(unavailable); !unavailable || last {
 			return err
@@ -206,7 +239,7 @@ func (r *Recorder) send(rec *Record, e entry) error {
 		rec.endRow = rowsOf(e.run.Name) + newNonce() // in the run's own row, a delayed beginning would overwrite the end
 	}
 	endRow, optional := rec.endRow, rec.byDefault && !r.hasStored(e.run.Name)
-	_, err := call.Do(context.Background(), r.calls, "record", r.operator.limit, func(ctx context.Context) (store.Lease, error) {
+	_, err := call.Do(e.wanted, r.calls, "record", r.operator.limit, func(ctx context.Context) (store.Lease, error) {
 		c := e.complete().claim(rec.keep)
 		c.Name = cmp.Or(endRow, c.Name)
 		row, err := r.operator.store.Acquire(ctx, c)
@@ -238,9 +271,9 @@ func (r *Recorder) stored(rec *Record, name string) {
 	if !rec.written || rec.doubtful {
 		r.pruner.add(name, rec.keep)
 	}
-	rec.written = true
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	rec.written = true
 	if rec.byDefault {
 		r.names[name] = true
 	}
@@ -264,7 +297,7 @@ func (r *Recorder) finish(rec *Record, err error) {
 		}
 	}
 	if rec.ended() {
-		close(rec.settled)
+		rec.settle()
 	}
 }
 

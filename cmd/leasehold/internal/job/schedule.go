@@ -105,16 +105,27 @@ func (c *command) recordByHand(end error, took time.Duration) {
 }
 
 // explainRefusal returns a [*FinishedError] if the job history knows more than the lock's row does, such as how the run
-// has ended, or that it has crashed. Otherwise it returns err.
+// has ended, or that it has crashed. It returns a [*RunningError] if the history shows a run at work, and otherwise err.
 func (r *runner) explainRefusal(err error) error {
 	held, refused := errors.AsType[*store.HeldError](err)
 	st, readable := store.As[jobs.Store](r.store)
 	if !refused || !readable || held.Paused() || !held.Done() && r.MinHold <= 0 {
 		return err
 	}
+	if !jobs.ShowsHold(held, r.MinHold) {
+		time.Sleep(jobs.RecordDue(held))
+	}
 	history, _ := jobs.NewOperator(st, closeLimit).Read(context.Background(), held.Lease.Name) // Without a history, the refusal stays as it is.
-	if run, ok := history.Behind(held.Lease); ok && (held.Done() || run.Outcome != jobs.Running && run.Outcome != jobs.Succeeded) {
+	switch run, found := history.Behind(held.Lease); {
+	case !found:
+		return err
+	case held.Done() || run.Outcome != jobs.Running && run.Outcome != jobs.Succeeded:
 		return &FinishedError{held, run}
 	}
-	return err
+	return &RunningError{held}
 }
+
+// RunningError says that the lock is refused because a run of the job holds it.
+type RunningError struct{ *store.HeldError }
+
+func (e *RunningError) Unwrap() error { return e.HeldError }
