@@ -109,7 +109,15 @@ const (
 	listSQL = `SELECT clock_timestamp(), {columns} FROM {table} WHERE name > $1 COLLATE "C" AND name >= $2 COLLATE "C"
 ORDER BY name COLLATE "C" LIMIT {page size}`
 
-	breakSQL = `UPDATE {table} SET owner = $3 FROM (SELECT clock_timestamp() AS now, {durable}) AS clock
+	// breakSQL locks the row FOR UPDATE before it changes the owner. After the weaker lock of a plain UPDATE, a fence with
+	// an older snapshot would still accept the old row. If a fence has locked the row already, the stronger lock is
+	// skipped, so that an operator does not wait for a frozen holder.
+	breakSQL = `WITH held AS MATERIALIZED (
+	SELECT name FROM {table} WHERE name = $1 AND owner = $2 FOR NO KEY UPDATE
+), unfenced AS MATERIALIZED (
+	SELECT 1 FROM {table} WHERE name = (SELECT name FROM held) FOR UPDATE SKIP LOCKED
+)
+UPDATE {table} SET owner = $3 FROM (SELECT clock_timestamp() AS now, {durable} FROM (SELECT count(*) FROM unfenced) AS locks) AS clock
 WHERE name = $1 AND owner = $2 AND expires > clock.now RETURNING clock.now, {columns}`
 
 	// reopenSQL deletes a row that Finish has left.

@@ -80,6 +80,11 @@ var events = []struct {
 		_, err = st.Acquire(t.Context(), store.Claim{Name: held.Name, Owner: "other/1", TTL: time.Hour})
 		require.NoError(t, err)
 	}},
+	{"an operator breaks the lock", mutex.ErrLost, func(t *testing.T, st store.Store, held store.Claim) {
+		operator, _ := store.As[store.Inspector](st)
+		_, err := operator.Break(t.Context(), held.Name, held.Owner)
+		require.NoError(t, err)
+	}},
 	{"the row changes its owner", mutex.ErrLost, func(t *testing.T, st store.Store, held store.Claim) {
 		_, err := st.Acquire(t.Context(), store.Claim{Name: held.Name, Owner: "other/1", TTL: time.Hour, Predecessor: held.Owner})
 		require.NoError(t, err)
