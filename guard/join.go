@@ -34,30 +34,49 @@ func (g *Guard) Join(ctx context.Context) *Guard {
 	// Add a deadline only if it is earlier than the lock's own. A second timer for the same deadline could fire first.
 	// The nested call would then stop while the outer context is still live, and the outer call would record a success.
 	locksDeadline, limited := lock.Deadline()
-	if deadline, ok := ctx.Deadline(); ok && (!limited || deadline.Before(locksDeadline)) {
+	deadline, expires := ctx.Deadline()
+	if expires && (!limited || deadline.Before(locksDeadline)) {
 		inner, j.stopTimer = context.WithDeadline(inner, deadline)
 	}
+	caller, forget := context.WithCancel(ctx) // unlike those of ctx, its Err and its cause run no code of the user
 	follow := func() {
-		if deadline, ok := ctx.Deadline(); !ok || time.Now().Before(deadline) { // after the deadline, the timer above reports DeadlineExceeded
-			end(context.Cause(ctx))
+		if caller.Err() != nil && (!expires || time.Now().Before(deadline)) { // after the deadline, the timer above reports DeadlineExceeded
+			end(context.Cause(caller))
 		}
 	}
-	if j.unwatch = context.AfterFunc(ctx, follow); ctx.Err() != nil {
-		follow()
+	stop := context.AfterFunc(caller, follow)
+	j.unwatch = func() {
+		stop()
+		forget()
 	}
-	nested := newGuard(withValues{inner, context.WithoutCancel(ctx)}, g.control)
+	follow()
+	nested := newGuard(&joinedContext{inner, context.WithoutCancel(ctx), follow}, g.control)
 	nested.joined, nested.composite = j, g.composite
 	nested.callers, nested.isolation = g.enclosingLocks(), g.isolation
 	return nested
 }
 
-// withValues is a context that looks up values in another context first.
-type withValues struct {
+// joinedContext is the context of a joined guard. It looks up values in the caller's context first.
+//
+// The caller's cancellation arrives on another goroutine. Err and Done do not wait for that, so that the guard never looks
+// live after the caller's cancel function has returned.
+type joinedContext struct {
 	context.Context
 	values context.Context
+	follow func() // cancels Context if the caller's context is canceled
 }
 
-func (c withValues) Value(key any) any {
+func (c *joinedContext) Err() error {
+	c.follow()
+	return c.Context.Err()
+}
+
+func (c *joinedContext) Done() <-chan struct{} {
+	c.follow()
+	return c.Context.Done()
+}
+
+func (c *joinedContext) Value(key any) any {
 	if value := c.values.Value(key); value != nil {
 		return value
 	}
@@ -70,7 +89,7 @@ type joined struct {
 	lock      lockRef // the lock that was joined
 	end       context.CancelCauseFunc
 	stopTimer func()
-	unwatch   func() bool
+	unwatch   func()
 
 	mu       sync.Mutex
 	unlocked bool

@@ -166,3 +166,16 @@ func TestJoinedCallDoesNotReachADeadlineBeforeItsLock(t *testing.T) {
 		}))
 	})
 }
+
+func TestAJoinedGuardEndsBeforeCancelReturns(t *testing.T) {
+	bubble(t, "Err", func(t *testing.T) {
+		outer := mustLock(t, newRig(t).client(three()), "a")
+		for range 100 {
+			ctx, cancel := context.WithCancel(t.Context())
+			g := outer.Join(ctx)
+			cancel()
+			require.ErrorIs(t, g.Err(), context.Canceled)
+		}
+		require.NoError(t, outer.Err())
+	})
+}
