@@ -116,7 +116,25 @@ func (all Guards) Err() (first error) {
 // preferring one that reports a loss. Unlock of nil Guards returns nil.
 func (all Guards) Unlock() error { return all.unlock(context.Background()) }
 
-func (all Guards) unlock(ctx context.Context) (worst error) {
+func (all Guards) unlock(ctx context.Context) error {
+	// Any release may find a loss, so the outcome of a job is known only when all of them have returned.
+	var outcomes []func()
+	for _, g := range all {
+		if g != nil && link.Of(g).Lock().PostponeOutcome != nil {
+			outcomes = append(outcomes, link.Of(g).Lock().PostponeOutcome())
+		}
+	}
+	err := all.release(ctx)
+	for _, record := range outcomes {
+		record()
+	}
+	for _, g := range all {
+		_ = g.UnlockContext(ctx) // It has its result already, and only waits until the outcome is stored.
+	}
+	return err
+}
+
+func (all Guards) release(ctx context.Context) (worst error) {
 	noWait, cancel := context.WithCancel(context.Background())
 	cancel()
 	// Start all releases without waiting. Going backward cancels the work's context, which is the last guard's, before any

@@ -104,6 +104,8 @@ type runRecord struct {
 	over   bool  // the work has ended or has lost its lock
 	cut    error // why the work's context had been canceled by then, or nil
 
+	postponed bool // other names of its LockAll are still being released
+
 	settled  <-chan struct{} // closed when the outcome is stored or given up; nil until it is known
 	deadline time.Time       // Unlock waits for settled until then
 }
@@ -119,6 +121,7 @@ func (r *runRecord) begin(h *heldLock, set *Set, keep, late time.Duration) {
 		r.run.SetSemaphore(set.label, set.count)
 	}
 	h.shared.AfterUnlock = r.awaitStored
+	h.shared.PostponeOutcome = func() func() { return r.postpone(h) }
 	r.record = h.client.recorder.Begin(r.run, keep)
 	r.mu.Unlock()
 	r.changed(h, h.control.State()) // the lock may already be lost
@@ -145,12 +148,27 @@ func (r *runRecord) changed(h *heldLock, s guard.State) {
 		}
 		r.deadline = time.Now().Add(h.client.releaseLimit(trust))
 	}
-	if r.record == nil || s.Loss == nil && !s.Released {
+	if r.record == nil || s.Loss == nil && (!s.Released || r.postponed) {
 		return
 	}
 	run, cause := r.outcome(h, s, ending)
 	h.client.recorder.End(r.record, run, cause)
 	r.settled, r.record = r.record.Settled(), nil
+}
+
+// postpone keeps the outcome open until record is called. Close waits for that.
+func (r *runRecord) postpone(h *heldLock) (record func()) {
+	h.client.tasks.add()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.postponed = true
+	return func() {
+		defer h.client.tasks.done()
+		r.mu.Lock()
+		r.postponed = false
+		r.mu.Unlock()
+		r.changed(h, h.withPartLoss(h.control.State()))
+	}
 }
 
 // outcome returns the run with its final outcome, and the error whose text is its detail. Called with r.mu held.

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -62,6 +63,18 @@ func TestOutcomeOfARun(t *testing.T) {
 		time.Sleep(time.Minute)
 		requireOutcome(t, r, Succeeded)
 	})
+	for _, other := range []string{"a", "z"} {
+		bubble(t, "it shows a loss that the slower release of "+other+" finds", func(t *testing.T) {
+			r := newRig(t)
+			all, err := r.client(three()).LockAll(t.Context(), []string{"job", other}, WithHistory(time.Hour))
+			require.NoError(t, err)
+			_, err = r.mem.Release(t.Context(), []store.Claim{{Name: other, Owner: r.owner(other)}})
+			require.NoError(t, err)
+			r.faults.Add(faultstore.Fault{Ops: faultstore.Release, Name: other, Delay: time.Millisecond})
+			require.ErrorIs(t, all.Unlock(), ErrLost)
+			requireOutcome(t, r, Lost)
+		})
+	}
 	bubble(t, "no run waits for a wrapper that rejects it", func(t *testing.T) {
 		r := newRig(t)
 		c := r.detour(detour{acquire: func(c store.Claim) error {

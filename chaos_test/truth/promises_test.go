@@ -338,15 +338,12 @@ func (c *call) undisturbed() bool {
 }
 
 func (r *run) judgeRecord(c *call) {
-	// Each name of a LockAll has its own record. That of the job is written when its own release has returned.
-	loss, _ := errors.AsType[*mutex.LostError](c.err)
-	lost := c.lost && (c.what != byLockAll.what || errors.Is(c.cause, mutex.ErrLost) || loss != nil && loss.Name == c.name)
 	var last reading
 	for _, h := range r.readings {
 		switch outcome := h.outcome(c); outcome {
 		case "":
 		case mutex.Succeeded:
-			r.expect(successIsTrue, c.complete && !lost && (c.what != byDoTx.what || c.err == nil), c, nil)
+			r.expect(successIsTrue, c.complete && !c.lost && (c.what != byDoTx.what || c.err == nil), c, nil)
 		default:
 			r.expect(failureIsTrue, !c.complete || c.err != nil || !c.undisturbed(), c, nil)
 		}
