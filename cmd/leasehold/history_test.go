@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -206,4 +207,20 @@ func TestRunWithoutAnExitCodeDoesNotLookLikeASuccess(t *testing.T) {
 	for outcome, code := range map[jobs.Outcome]int{jobs.Succeeded: 0, jobs.Running: 0, jobs.Stopped: -1, jobs.Lost: -1, jobs.Unfinished: -1} {
 		assert.Equal(t, code, display.NewRunRow(jobs.Run{Outcome: outcome}).Code, outcome)
 	}
+}
+
+func TestASkipBesideARunWithAShorterHoldIsSilent(t *testing.T) {
+	t.Parallel()
+	f := fleetOnFile(t)
+	first := exec.CommandContext(t.Context(), "leasehold", "run", "job", "--min-hold", "30m", "--", "stay")
+	first.Env = f.env
+	input := must(first.StdinPipe())
+	require.NoError(t, first.Start())
+	require.Eventually(t, func() bool { return len(f.history()) > 0 }, time.Minute, 20*time.Millisecond)
+	for _, p := range f.tick("--", "true") {
+		assert.Empty(t, string(must(io.ReadAll(p.out))))
+		assert.Zero(t, p.code())
+	}
+	require.NoError(t, input.Close())
+	require.NoError(t, first.Wait())
 }
