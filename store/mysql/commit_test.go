@@ -103,3 +103,21 @@ func TestFenceNeedsNoSettingForSnapshots(t *testing.T) {
 	_, grant := h.grant(s, "job")
 	require.NoError(t, s.Fence(t.Context(), withoutSetting{h.begin()}, grant))
 }
+
+// A plain transaction gets the grant as literals, whose meaning must not depend on the application's session.
+func TestFenceOfAPlainTransaction(t *testing.T) {
+	h := newHome(t)
+	s := h.open()
+	for _, name := range []string{"Zürich ?", "it's 100%s 🔒", `a\b`} {
+		_, grant := h.grant(s, name)
+		for statement, want := range map[string]error{
+			"SET NAMES latin1, sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES', time_zone = '+05:00'": nil,
+
+			"COMMIT": store.ErrInvalid, "ROLLBACK": store.ErrInvalid, "DROP TABLE IF EXISTS missing": store.ErrInvalid,
+		} {
+			tx := h.begin(statement)
+			require.ErrorIs(t, s.Fence(t.Context(), tx, grant), want, statement)
+			require.NoError(t, tx.Rollback())
+		}
+	}
+}

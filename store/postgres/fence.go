@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -18,15 +19,12 @@ import (
 // Fence implements [store.Fencer]. tx is a [pgx.Tx], a *sql.Tx, or a wrapper that has its method QueryContext or
 // QueryRowContext. The transaction must be on the database that holds the locks. Under REPEATABLE READ, it must also
 // have begun after the lock was acquired, or it cannot see the lease. After Fence, a takeover of the lock waits until
-// tx ends, but renewals do not.
+// tx ends, but renewals do not. Fence takes one round trip, or two if tx has not written anything yet.
 func (s *Store) Fence(ctx context.Context, tx any, grant store.Lease) error {
 	if err := (store.Claim{Name: grant.Name, Owner: grant.Owner}).ValidateKey(); err != nil {
 		return err
 	}
-	err := within(ctx, tx, s.sql.inside)
-	if errors.Is(err, sql.ErrNoRows) { // pgx.ErrNoRows wraps sql.ErrNoRows
-		err = within(ctx, tx, s.sql.fence, grant.Name, grant.Owner, grant.Acquired)
-	}
+	err := s.lockGrant(ctx, tx, grant)
 	switch code := code(err); {
 	case err == nil, errors.Is(err, store.ErrInvalid):
 		return err
@@ -48,20 +46,35 @@ func (s *Store) Fence(ctx context.Context, tx any, grant store.Lease) error {
 		"or has begun before the lock was taken", store.ErrInvalid, s.table))
 }
 
-// within runs a statement in a transaction. The error is [sql.ErrNoRows] if it returns no row.
-func within(ctx context.Context, tx any, statement string, args ...any) error {
+// lockGrant locks the row of a grant, and checks that tx is open. It returns [sql.ErrNoRows] if an open transaction
+// does not see that row.
+func (s *Store) lockGrant(ctx context.Context, tx any, grant store.Lease) error {
+	open, err := within(ctx, tx, s.sql.fence, grant.Name, grant.Owner, grant.Acquired)
+	if open || err != nil && !errors.Is(err, sql.ErrNoRows) { // pgx.ErrNoRows wraps sql.ErrNoRows
+		return err
+	}
+	// fenceSQL begins no transaction, so one that is open now is the one that has locked the row.
+	if _, outside := within(ctx, tx, s.sql.inside); !errors.Is(outside, sql.ErrNoRows) {
+		return cmp.Or(outside, err)
+	}
+	return err
+}
+
+// within runs a statement in a transaction, like a [server.Finder].
+func within(ctx context.Context, tx any, statement string, args ...any) (value bool, err error) {
 	if tx, ok := tx.(pgx.Tx); ok {
-		return tx.QueryRow(ctx, statement, args...).Scan(new(int))
+		err = tx.QueryRow(ctx, statement, args...).Scan(&value)
+		return value, err
 	}
 	find := server.Within(tx)
 	if find == nil {
-		return server.NoTransaction(tx, "a *sql.Tx or a pgx.Tx")
+		return false, server.NoTransaction(tx, "a *sql.Tx or a pgx.Tx")
 	}
-	err := find(ctx, statement, args...)
+	value, err = find(ctx, statement, args...)
 	if ctx.Err() == nil && foreign(err) {
-		return server.Foreign("PostgreSQL", err)
+		return false, server.Foreign("PostgreSQL", err)
 	}
-	return err
+	return value, err
 }
 
 // foreign reports whether an error comes from the driver of another database.

@@ -1,19 +1,67 @@
 package postgres_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/isolation"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/mutex/mutexpgx"
 )
+
+func TestFenceThroughPgBouncer(t *testing.T) {
+	pace.Long(t)
+	t.Parallel()
+	server := pgtest.Start(t)
+	dsn, cfg := server.Bouncer(t), newTable(t, server.DSN())
+	st := ready(t, dsn, cfg)
+	for _, mode := range []string{"exec", "simple_protocol"} {
+		t.Run(mode, func(t *testing.T) {
+			db, err := sql.Open("pgx", with(dsn, "default_query_exec_mode", mode))
+			require.NoError(t, err)
+			t.Cleanup(func() { _ = db.Close() })
+			isolation.Run(t, isolation.Database{Store: st, DB: db, Table: quote(cfg.Schema, mode)}, isolation.Standard...)
+
+			grant, err := st.Acquire(t.Context(), claim(mode, time.Hour))
+			require.NoError(t, err)
+			for statement, want := range map[string]error{"SELECT 1": nil, "COMMIT": mutex.ErrInvalid} {
+				tx, err := db.Begin()
+				require.NoError(t, err)
+				_, err = tx.Exec(statement)
+				require.NoError(t, err)
+				require.ErrorIs(t, st.Fence(t.Context(), tx, grant), want, statement)
+				require.NoError(t, tx.Rollback())
+			}
+		})
+	}
+}
+
+// When a fence has waited for a row that changed meanwhile, the server evaluates the statement again. By then, the
+// statement has a transaction ID of its own.
+func TestFenceThatWaitsForItsRowStillNeedsATransaction(t *testing.T) {
+	h, s, db, _ := fenceSetup(t)
+	grant, err := s.Acquire(t.Context(), claim("job", time.Hour))
+	require.NoError(t, err)
+	writer, table := begin(t, h), quote(h.cfg.Schema, cmp.Or(h.cfg.Table, "leases"))
+	writer.exec("SELECT FROM " + table + " FOR UPDATE")
+	writer.exec("UPDATE " + table + " SET metadata = 'changed'")
+	fenced := make(chan error, 1)
+	go func() { fenced <- s.Fence(t.Context(), struct{ *sql.DB }{db}, grant) }()
+	require.Eventually(t, func() bool {
+		return writer.count("SELECT count(*) FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))") > 0
+	}, time.Minute, 10*time.Millisecond)
+	writer.exec("COMMIT")
+	require.ErrorIs(t, <-fenced, mutex.ErrInvalid)
+}
 
 func TestFenceAtEachIsolationLevel(t *testing.T) {
 	t.Parallel()

@@ -128,7 +128,13 @@ WHERE name = $1 AND owner = $2 AND expires > clock.now RETURNING clock.now, {col
 	// of the table.
 	insideSQL = `LOCK TABLE {table} IN ACCESS SHARE MODE`
 
-	fenceSQL = `SELECT 1 FROM {table} WHERE name = $1 AND owner = $2 AND acquired = $3 FOR KEY SHARE`
+	// fenceSQL locks the row of a grant, and returns whether the transaction already had an ID. Only an earlier
+	// statement can have assigned one, so true proves that a transaction is open, and insideSQL is not needed.
+	//
+	// Locking the row assigns an ID too. MATERIALIZED makes the server read the ID exactly once, and the join makes it
+	// do so before it locks the row.
+	fenceSQL = `WITH tx AS MATERIALIZED (SELECT pg_current_xact_id_if_assigned() IS NOT NULL AS has_id)
+SELECT tx.has_id FROM tx, {table} AS l WHERE l.name = $1 AND l.owner = $2 AND l.acquired = $3 FOR KEY SHARE OF l`
 
 	// sweepSQL deletes up to $1 expired rows, but none that another session has locked, and counts them.
 	sweepSQL = `WITH deleted AS (

@@ -53,8 +53,9 @@ type (
 	}
 )
 
-// Finder runs a statement that returns at most one integer column. It returns [sql.ErrNoRows] if there is no row.
-type Finder func(ctx context.Context, statement string, args ...any) error
+// Finder runs a statement whose result has at most one column, and returns the Boolean in its first row. The error is
+// [sql.ErrNoRows] if there is no row.
+type Finder func(ctx context.Context, statement string, args ...any) (bool, error)
 
 // Within returns a Finder that runs statements in tx, or nil if tx is neither a *sql.Tx nor a wrapper of one.
 func Within(tx any) Finder {
@@ -64,20 +65,24 @@ func Within(tx any) Finder {
 	switch tx := tx.(type) {
 	case *sql.DB, *sql.Conn:
 	case querier: // comes first, because a wrapper cannot put its own error into a *sql.Row
-		return func(ctx context.Context, statement string, args ...any) error {
+		return func(ctx context.Context, statement string, args ...any) (value bool, _ error) {
 			rows, err := tx.QueryContext(ctx, statement, args...)
 			if err != nil {
-				return err
+				return false, err
 			}
 			defer rows.Close()
 			if !rows.Next() {
-				return cmp.Or(rows.Err(), sql.ErrNoRows)
+				return false, cmp.Or(rows.Err(), sql.ErrNoRows)
 			}
-			return rows.Close()
+			if err := rows.Scan(&value); err != nil {
+				return false, err
+			}
+			return value, rows.Close()
 		}
 	case rowQuerier:
-		return func(ctx context.Context, statement string, args ...any) error {
-			return tx.QueryRowContext(ctx, statement, args...).Scan(new(int))
+		return func(ctx context.Context, statement string, args ...any) (value bool, err error) {
+			err = tx.QueryRowContext(ctx, statement, args...).Scan(&value)
+			return value, err
 		}
 	}
 	return nil
