@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 
+	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/internal/share"
 	"github.com/aaravsoft/leasehold/store"
@@ -19,7 +20,8 @@ func (s *Store) Queues() bool { return true }
 func (s *Store) Passes(st store.Store) bool { return st == s }
 
 // Acquire implements [store.Store]. It takes one round trip if the name has no row, if another owner holds it, or for a
-// handoff. Taking over an expired row, or getting in line as a waiter, needs a second round trip.
+// handoff. A second round trip is needed to take over an expired row, to get in line as a waiter, and for a grant after
+// a wait of 100 ms or more.
 func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
 	if err := c.Validate(); err != nil {
 		return store.Lease{}, err
@@ -28,11 +30,21 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 	if c.Predecessor != "" {
 		return s.pass(ctx, c)
 	}
-	r, err := s.insertFor(c).do(ctx, entryOf(c))
+	r, err := s.firstFor(c).do(ctx, entryOf(c))
 	return s.resumeAcquire(ctx, c, r, err)
 }
 
-// insertFor returns the statement with which an Acquire begins.
+// firstFor returns the batch with which an Acquire begins. Most polls are refused, and a read finds that out with two
+// statements instead of fourteen. Only the next waiter polls before the shortest pause is over. It does not read first,
+// because another round trip would be a large part of such a short wait.
+func (s *Store) firstFor(c store.Claim) *write {
+	if c.Waits && c.Waited >= limits.ShortestPause {
+		return s.polls
+	}
+	return s.insertFor(c)
+}
+
+// insertFor returns the batch that grants a name without a row.
 func (s *Store) insertFor(c store.Claim) *write {
 	if share.IsPoll(c) {
 		return s.turns
@@ -44,7 +56,7 @@ func (s *Store) insertFor(c store.Claim) *write {
 func (s *Store) resumeAcquire(ctx context.Context, c store.Claim, r reply, err error) (store.Lease, error) {
 	lease, err := s.decide(ctx, c, r, err)
 	lease, err = hosts.RetryIfMoved(lease, err, func() (store.Lease, error) {
-		r, err := s.insertFor(c).do(ctx, entryOf(c))
+		r, err := s.firstFor(c).do(ctx, entryOf(c))
 		return s.decide(ctx, c, r, err)
 	})
 	s.watch.Observe(c, err)
@@ -71,7 +83,7 @@ func (s *Store) decide(ctx context.Context, c store.Claim, r reply, err error) (
 		switch d := store.Decide(c, r.now, r.row, r.place); {
 		case d.Refusal == nil && r.row.Owner != "":
 			next = s.takeovers
-		case d.Refusal == nil: // the row or its next-waiter row has just been deleted
+		case d.Refusal == nil: // the batch has only read, or one of the two rows has just been deleted
 		case d.Place == nil || s.getInLine(ctx, c, d, r.place):
 			return store.Lease{}, d.Refusal
 		default:

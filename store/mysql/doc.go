@@ -7,7 +7,7 @@
 // The user needs only SELECT, INSERT, UPDATE and DELETE on two tables; see [Schema] and [Grants]. There are no stored
 // procedures. Each write is one multi-statement batch that depends on session settings, so a Store always opens its own
 // connections and cannot use the application's pool. A proxy must support multi-statement batches, and must keep each
-// session on one server.
+// session on one server. On MariaDB, each session prepares up to two statements, if max_prepared_stmt_count allows it.
 //
 // # Connection strings
 //

@@ -30,10 +30,13 @@ func (s *Store) Settle() {
 	}
 }
 
+// ExecuteSQL returns the statement that runs the prepared block of an Acquire.
+func (s *Store) ExecuteSQL() string { return frequentBlocks(s.table)[0].execute }
+
 // UseLists makes a Store use the list form of each batch even for a single claim.
 func (s *Store) UseLists() {
 	batches := []*batch{&s.renewals, &s.lockedRenewal, &s.get}
-	for _, w := range []*write{s.inserts, s.turns, s.takeovers, s.passes, s.nexts, s.laters, s.releases, s.finishes} {
+	for _, w := range []*write{s.inserts, s.polls, s.turns, s.takeovers, s.passes, s.nexts, s.laters, s.releases, s.finishes} {
 		batches = append(batches, &w.skipping, &w.waiting)
 	}
 	for _, t := range batches {

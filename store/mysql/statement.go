@@ -1,7 +1,7 @@
 package mysql
 
 // Each write is one multi-statement batch, so it takes one round trip and one transaction, whether it carries one claim
-// or many. All batches follow the same steps:
+// or many. Except for laterSQL, all batches follow the same steps:
 //
 //  1. Put the claims into @claims, a JSON list. Strings are hex-encoded, so that nothing depends on quoting or on a
 //     character set. A single claim needs no list; see [form].
@@ -35,12 +35,14 @@ SET NAMES utf8mb4, autocommit = 1, completion_type = 'NO_CHAIN', sql_mode = 'STR
 	// After an error, the server skips the rest of the batch and leaves the transaction open. Normally the client then
 	// rolls back; see [connection.QueryContext]. If the client is frozen, wait_timeout makes the server close the
 	// connection and roll back.
-	//
-	// Only MariaDB executes the comments. They turn the transaction into one block, for which the server sends one
-	// packet instead of one for each statement. The statements in the block still have their own clock and snapshot.
-	begin  = primaryOnly + `, wait_timeout = 1; /*M! BEGIN NOT ATOMIC */ START TRANSACTION;`
-	commit = `COMMIT; SET wait_timeout = DEFAULT /*M! ; END */;`
+	begin  = primaryOnly + `, wait_timeout = 1; ` + beginBlock + ` START TRANSACTION;`
+	commit = `COMMIT; SET wait_timeout = DEFAULT ` + endBlock + `;`
 	result = `SELECT @now, LAST_INSERT_ID(), @chosen, @rows`
+
+	// Only MariaDB executes these comments. They turn the transaction into one [block], for which the server sends one
+	// packet instead of one for each statement. The statements in the block still have their own clock and snapshot.
+	beginBlock = `/*M! BEGIN NOT ATOMIC */`
+	endBlock   = `/*M! ; END */`
 
 	readClock = `SET @now = UTC_TIMESTAMP(6);`
 	forUpdate = ` FOR UPDATE /*!80000 OF l */ ` // MySQL cannot lock the claims, and MariaDB has no OF
@@ -69,6 +71,12 @@ func (f form) chosenKey() string {
 func (f form) choose(condition string) string {
 	return `SELECT ` + f.numbers + ` INTO @chosen FROM ` + f.claimedRows() + ` WHERE l.name = ` + f.name + ` AND (` + condition + `)` +
 		forUpdate + f.skipLocked + `;`
+}
+
+// ifChosen lets MariaDB skip statements if no claim was chosen. MySQL has no IF outside stored programs, so the
+// statements must change nothing in that case.
+func ifChosen(statements string) string {
+	return ` /*M! IF @chosen IS NOT NULL THEN */` + statements + ` /*M! END IF; */ `
 }
 
 // withPlaces reads the claims' rows and their next-waiter rows. It takes no locks, so it never waits.
@@ -111,9 +119,9 @@ func (f form) chooseFree() string {
 	WHERE l.name IS NULL AND (` + f.reserved() + `) IS NOT TRUE;`
 }
 
-// insertRows grants the names that have no row. If another session inserts the row first, that row stays unchanged.
+// insertRows inserts the rows of the chosen claims. If another session inserts the row first, that row stays unchanged.
 func (f form) insertRows() string {
-	return f.chooseFree() + `
+	return `
 INSERT INTO {table} (name, owner, acquired, renewed, expires, metadata)
 	SELECT ` + f.name + `, ` + f.owner + `, @now, @now, ` + f.afterTTL() + `, NULLIF(` + f.note + `, '') FROM ` + f.claims + ` WHERE ` + f.isChosen + `
 	ON DUPLICATE KEY UPDATE name = {table}.name;`
@@ -134,18 +142,19 @@ DELETE FROM {tokens} WHERE token = LAST_INSERT_ID() AND slot = CONNECTION_ID();`
 	lift = `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', @now)`
 )
 
+// insertSQL grants the names that have no row and are not reserved.
 func insertSQL(f form) string {
-	return begin + f.insertRows() + drawToken + f.readRows() + commit + result
+	return begin + f.chooseFree() + ifChosen(f.insertRows()+drawToken) + f.readRows() + commit + result
 }
 
 // turnSQL is like insertSQL, for claims that have been waiting. It also deletes their next-waiter rows, unless those
 // are locked.
 func turnSQL(f form) string {
-	return begin + f.insertRows() + drawToken + `
+	leavePlaces := `
 SELECT ` + f.numbers + ` INTO @placed FROM ` + f.claimedRows() + `
 	WHERE l.name = IF(` + f.isChosen + `, ` + f.place + `, NULL) AND ` + f.isOwn() + forUpdate + `SKIP LOCKED;
-DELETE l FROM ` + f.claimedRows() + ` WHERE l.name = IF(` + f.isPlaced + `, ` + f.place + `, NULL);` +
-		f.readRows() + commit + result
+DELETE l FROM ` + f.claimedRows() + ` WHERE l.name = IF(` + f.isPlaced + `, ` + f.place + `, NULL);`
+	return begin + f.chooseFree() + ifChosen(f.insertRows()+drawToken+leavePlaces) + f.readRows() + commit + result
 }
 
 // extended is the new expiry of a row. A request that was delayed must not shorten its own lease (the never-shorten
@@ -186,9 +195,12 @@ INSERT INTO {table} (name, owner, acquired, renewed, expires) SELECT ` + f.name 
 
 // laterSQL records in a next-waiter row that another waiter will poll again after the claim's ttl, so that polls are
 // spread out.
+//
+// This is the most frequent write for a contended name, and no grant depends on it, so it saves the statements of a
+// transaction. It skips the rows that it finds locked, and waits only for one that is locked just before the UPDATE.
 func laterSQL(f form) string {
-	return begin + f.choose(`TRUE`) + readClock + `
-UPDATE ` + f.claimedRows() + ` SET l.renewed = ` + f.afterTTL() + f.chosenKey() + `;` + f.readRows() + commit + result
+	return primaryOnly + `, @now = UTC_TIMESTAMP(6); ` + f.choose(`TRUE`) + `
+UPDATE ` + f.claimedRows() + ` SET l.renewed = ` + f.afterTTL() + f.chosenKey() + getSQL(f)
 }
 
 // The following batches change locks that have been granted.
@@ -237,6 +249,9 @@ DELETE l FROM ` + f.claimedRows() + f.chosenKey() + `;` + commit + `SELECT @more
 func getSQL(f form) string {
 	return `; SELECT UTC_TIMESTAMP(6), 0, NULL, ` + f.packed() + ` FROM ` + f.withPlaces()
 }
+
+// pollSQL is getSQL for an Acquire, which a replica must never answer.
+func pollSQL(f form) string { return primaryOnly + getSQL(f) }
 
 // lookSQL runs on any node. One statement returns the rows, the node's name and whether it is a replica, because the
 // node or its role could change between two statements.
