@@ -140,10 +140,9 @@ func (c *Client) newTenure(name, line string, what queue.Claim, timing timing) *
 	return t
 }
 
-// releaseLateGrant deletes a row that was granted after its owner ID had been given up. The release counts against the
-// concurrency limit, because after a flood such releases keep the store busy for seconds.
+// releaseLateGrant deletes a row that was granted after its owner ID had been given up.
 func (c *Client) releaseLateGrant(t *tenure.Tenure, within time.Duration) {
-	call := c.beginRelease()
+	call := c.beginCleanup()
 	c.cleaner.GiveUp(t, within)
 	c.mu.Lock()
 	defer c.mu.Unlock()

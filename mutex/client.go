@@ -95,6 +95,7 @@ func newClient(st store.Store, cfg Config, read func() clock.Instant) (*Client, 
 		queues: map[string]*nameQueue{}, held: map[string]*heldLock{}, listener: releaseListener{queues: map[waitQueue]struct{}{}},
 		sets: map[string]*setQueue{},
 	}
+	c.gate.Fixed = cfg.MaxInFlight
 	open, cancel := context.WithCancel(context.Background())
 	c.open, c.closing = open, open.Done()
 	c.cancelOpen, c.cleaner = cancel, tenure.NewCleaner(open, func(repair func()) {

@@ -141,7 +141,7 @@ func (tr *traffic) rate(from, to int) int {
 	return sum / (to - from)
 }
 
-// TestLastingOverload checks that each kind of Lock goes through the concurrency limiter. Package replay tests the
+// TestLastingOverload checks that each kind of Lock goes through the concurrency limiter. Package gate tests the
 // limiter itself.
 func TestLastingOverload(t *testing.T) {
 	for _, test := range []struct {
@@ -217,7 +217,7 @@ func TestLimiterLearnsTheLagOfTheReplicas(t *testing.T) {
 }
 
 func TestReleasesOfLateGrantsCountAgainstTheLimit(t *testing.T) {
-	bubble(t, "at most a probe is sent behind them", func(t *testing.T) {
+	bubble(t, "at most a probe is sent behind them, until a grant shows that they are no queue", func(t *testing.T) {
 		r := newRig(t)
 		c := r.client(Config{NoBreaker: true})
 		var callers sync.WaitGroup
@@ -398,5 +398,38 @@ func TestGateCountsOnlyRequests(t *testing.T) {
 		require.NoError(t, c.Close(t.Context()))
 		callers.Wait()
 		time.Sleep(time.Minute) // for the late grants
+	})
+}
+
+func TestMaxInFlight(t *testing.T) {
+	for _, limit := range []int{1, 1200} { // The adaptive limit is never below 2, and begins at 1,000.
+		bubble(t, fmt.Sprint("exactly ", limit, " requests are sent, and the others follow"), func(t *testing.T) {
+			r := newRig(t)
+			r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Delay: 2 * time.Second})
+			c := r.client(Config{MaxInFlight: limit})
+			var callers sync.WaitGroup
+			for n := range limit + 3 {
+				callers.Go(func() {
+					assert.NoError(t, c.Do(t.Context(), fmt.Sprint(n), func(context.Context) error { return nil }))
+				})
+			}
+			time.Sleep(time.Second)
+			assert.EqualValues(t, limit, r.faults.Calls(faultstore.Acquire))
+			callers.Wait()
+		})
+	}
+	bubble(t, "held locks do not count, whatever their kind", func(t *testing.T) {
+		c := newRig(t).client(Config{MaxInFlight: 1})
+		all, err := c.LockAll(t.Context(), []string{"a", "b"})
+		require.NoError(t, err)
+		slot, err := c.Counted("slots", 20).Lock(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, c.RWLock("table", 4).Write(t.Context(), func(context.Context) error { return nil }))
+		require.NoError(t, errors.Join(slot.Unlock(), all.Unlock()))
+	})
+	bubble(t, "a negative number is rejected", func(t *testing.T) {
+		_, err := New(newRig(t).mem, Config{MaxInFlight: -1})
+		require.ErrorIs(t, err, ErrInvalid)
+		require.ErrorContains(t, err, "MaxInFlight is -1")
 	})
 }

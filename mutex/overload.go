@@ -112,6 +112,13 @@ func (c *Client) beginRelease() gate.Call {
 	return c.gate.SendRelease(time.Now())
 }
 
+// beginCleanup is like beginRelease, for an owner ID that was given up.
+func (c *Client) beginCleanup() gate.Call {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.gate.SendCleanup(time.Now())
+}
+
 // endCall tells the limiter that a call has ended, and wakes the requests that now fit. Client.mu must be held.
 func (c *Client) endCall(call gate.Call, outcome gate.Outcome) {
 	c.gate.End(time.Now(), call, outcome)

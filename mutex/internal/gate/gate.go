@@ -9,6 +9,7 @@
 //   - The other requests wait in lanes, which are queues for callers with similar deadlines. The lanes take turns (this
 //     file).
 //   - lane.go notices when a lane cannot serve all its callers in time. Only then does load shedding begin.
+//   - handlers.go keeps a batch job from taking the room that callers with short deadlines need.
 //
 // For example, take a store that completes 100 locks per second, and 400 callers per second with a deadline of 1 s. A
 // lock is two calls, a request and a release, so the limit settles at about 20 calls, which are 100 ms of work. The
@@ -29,6 +30,10 @@ import "time"
 
 // Gate is the concurrency limiter of one client. The zero value is ready to use. It is not safe for concurrent use.
 type Gate struct {
+	// Fixed, if it is not zero, is the number of calls that may be in flight. It replaces the adaptive limit. The
+	// throughput is still measured, because the lanes need it for load shedding.
+	Fixed int
+
 	// Lag is how long the latest grant took to reach the replicas. Callers need that time after the store has responded.
 	Lag time.Duration
 
@@ -37,8 +42,13 @@ type Gate struct {
 	// that wait for locked rows would take up all the room.
 	overtaken int
 
+	// prompt is set if the latest request was granted within the normal latency. The cleanups in flight are then no queue
+	// either, and do not count. Otherwise they do, because after a flood they keep the store busy for seconds.
+	prompt bool
+
 	limit    limit
-	calls    int       // requests and releases in flight
+	calls    int       // requests, releases and cleanups in flight
+	cleanups int       // cleanups in flight
 	requests int       // requests in flight
 	sent     time.Time // when the last request was sent
 	number   int       // the number of that request
@@ -47,6 +57,7 @@ type Gate struct {
 	lanes    [Lanes]lane
 	turn     int     // the lane that was served last
 	admitted *Ticket // the ticket that Open is waking
+	handlers handlers
 }
 
 // Need describes a caller on whose behalf a request would be sent.
@@ -88,7 +99,9 @@ func (g *Gate) Admit(now time.Time, t *Ticket, patient, hasty Need) bool {
 func (g *Gate) enter(now time.Time, t *Ticket, e *entry, need Need) bool {
 	e.update(now, t, need)
 	to := need.lane(e.from)
+	g.handlers.notice(now, need)
 	if !e.waits() && g.passes(now, &g.lanes[to], e) {
+		g.handlers.admit(e)
 		return true
 	}
 	if !e.waits() || g.mustMove(now, e, to) {
@@ -146,6 +159,7 @@ func (g *Gate) Open(now time.Time) {
 		if suffered := now.Before(g.lanes[e.lane].overloaded) || now.Sub(e.since) > g.limit.normal(); suffered && !g.limit.draining(now) {
 			g.limit.starved = now
 		}
+		g.handlers.admit(e)
 		g.Leave(e.ticket)
 		e.ticket.Wake()
 	}
@@ -172,18 +186,26 @@ func (g *Gate) next(now time.Time) *entry {
 
 // fits reports whether there is room for the request of an entry.
 func (g *Gate) fits(now time.Time, e *entry) bool {
+	if g.Fixed > 0 {
+		return g.calls < g.Fixed
+	}
 	// The calls in flight may all hang, on a dead connection or on locked rows, while the store could serve others. So
 	// if nothing moves, one more request is sent from time to time as a probe. A drain needs probes for the same
 	// reason.
 	probeDue := now.Sub(g.sent) > max(g.limit.target(), g.limit.previous/2)
 	spare := g.limit.spare(now.Add(min(g.Lag, e.deadline.Sub(now)/2)), e.deadline) // the lag may be long out of date
-	if g.requests < g.limit.guess(now, spare) || probeDue && (g.Stalls(now) || g.limit.draining(now)) {
+	guess := g.limit.guess(now, spare)
+	if g.handlers.restrict(now, e) {
+		spare = min(spare, g.handlers.spareForJobs(g.limit.baseline))
+		guess = g.limit.guess(now, spare) / jobRatio // A wrong guess would cost the job nothing, but the handlers would fail.
+	}
+	if g.requests < guess || probeDue && (g.Stalls(now) || g.limit.draining(now)) {
 		return true
 	}
 	// Releases may exceed the limit a little, so that they overlap with the next requests. Otherwise all requests would
 	// travel in one batched statement and their releases in the next, and the store would be idle in between.
 	allowed := g.limit.allowed(now, spare)
-	if g.calls-g.overtaken >= max(allowed*5/4, minCalls) {
+	if g.load() >= max(allowed*5/4, minCalls) {
 		return false
 	}
 	// Those releases take some of a caller's spare time, so requests get less of it, unless the network alone needs it.
@@ -194,6 +216,14 @@ func (g *Gate) fits(now time.Time, e *entry) bool {
 	// Once its batched statements are full, a SQL store queues requests separately from releases, so requests get only
 	// half of the throughput.
 	return g.requests < max(g.limit.callsIn(spare/2), fullCalls)
+}
+
+// load returns the number of calls that count against the adaptive limit.
+func (g *Gate) load() int {
+	if g.prompt {
+		return g.calls - g.overtaken - g.cleanups
+	}
+	return g.calls - g.overtaken
 }
 
 // Waiting returns the number of entries in all lanes.
@@ -215,13 +245,14 @@ func (g *Gate) KeepsBack(now time.Time, t *Ticket, responded bool) bool {
 // overload.
 func (g *Gate) Stalls(now time.Time) bool { return now.Sub(g.limit.heard) > g.limit.target() }
 
-// Call is a request or a release in flight.
+// Call is a request, a release or a cleanup in flight.
 type Call struct {
 	sent    time.Time
 	number  int  // of a request, in the order of sending
 	load    int  // the number of calls in flight when it was sent, including itself
 	first   bool // it was sent before the first response
 	request bool
+	cleanup bool
 }
 
 // Send counts an admitted request as in flight, until [Gate.End] is called.
@@ -234,13 +265,21 @@ func (g *Gate) Send(now time.Time) Call {
 	return c
 }
 
-// SendRelease counts a release or a cleanup as in flight, until [Gate.End] is called. Such calls never wait here, but they
+// SendRelease counts a release as in flight, until [Gate.End] is called. Such calls never wait here, but they
 // take room from requests. Otherwise a store could grant locks faster than it releases them.
 func (g *Gate) SendRelease(now time.Time) Call {
 	if g.calls++; g.calls == 1 {
 		g.limit.wake(now)
 	}
 	return Call{sent: now, load: g.calls, first: g.limit.baseline == 0}
+}
+
+// SendCleanup is like [Gate.SendRelease], for the release of an owner ID that was given up. No caller waits for it.
+func (g *Gate) SendCleanup(now time.Time) Call {
+	g.cleanups++
+	c := g.SendRelease(now)
+	c.cleanup = true
+	return c
 }
 
 // Outcome says how a call has ended.
@@ -259,6 +298,11 @@ const (
 func (g *Gate) End(now time.Time, c Call, outcome Outcome) {
 	if g.calls--; c.request {
 		g.requests--
+	} else if c.cleanup {
+		g.cleanups--
+	}
+	if outcome == Granted || outcome == Abandoned {
+		g.prompt = outcome == Granted && now.Sub(c.sent) <= g.limit.normal()
 	}
 	if outcome == Granted && now.Sub(c.sent) < g.limit.baseline+Slack/2 {
 		g.overtaken = max(g.requests-(g.number-c.number), 0) // all but those that were sent later

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Each of these tests checks a single rule. Package replay checks how the rules work together.
+// Each of these tests checks a single rule. The tests of package gate_test check how the rules work together.
 
 const ms = time.Millisecond
 
@@ -140,6 +140,7 @@ func TestEntryLeavesALaneThatItWouldBlock(t *testing.T) {
 		r.wait(0, "first", need)
 		r.wait(0, "second", need)
 		r.wait(1, "first", Need{Since: at(1), Deadline: at(50)}) // fits only a nearly idle store
+		r.handlers.wentLast = true                               // so the second has its usual limit
 		require.Equal(t, []string{"second"}, r.open(2, 11), name)
 	}
 }
@@ -169,4 +170,43 @@ func TestOldLagOfTheReplicasLeavesRoomForRequests(t *testing.T) {
 	r := full(t)
 	r.limit.rate, r.calls, r.Lag = 1000, 50, time.Minute
 	require.True(t, r.Admit(at(0), new(Ticket), limited(0), limited(0)))
+}
+
+func TestCleanupsTakeRoomUnlessGrantsOvertakeThem(t *testing.T) {
+	for name, test := range map[string]struct {
+		outcome Outcome
+		took    int
+		fits    bool
+	}{
+		"a quick grant": {Granted, 10, true},
+		"a slow grant":  {Granted, 900, false},
+		"no response":   {Abandoned, 900, false},
+	} {
+		g := Gate{prompt: true, limit: limit{rate: 100, congested: at(0), expires: at(60_000), counted: at(0)}}
+		for range 100 {
+			g.SendCleanup(at(0))
+		}
+		g.End(at(1000), g.Send(at(1000-test.took)), test.outcome)
+		g.limit.heard = at(1000) // so there is no probe
+		require.Equal(t, test.fits, g.Admit(at(1000), new(Ticket), limited(1000), limited(1000)), name)
+	}
+}
+
+func TestJobLeavesRoomWhileThereAreHandlers(t *testing.T) {
+	job := Need{}
+	g := Gate{calls: 40, limit: limit{rate: 100, aim: time.Second, congested: at(0), expires: at(60_000)}}
+	admits := func(n int, need Need) bool {
+		ticket := new(Ticket)
+		defer g.Leave(ticket)
+		g.limit.heard = at(n)
+		return g.Admit(at(n), ticket, need, need)
+	}
+	require.True(t, admits(0, job))
+	require.True(t, admits(1, limited(1)))
+	require.True(t, admits(2, job), "it has one turn after each handler")
+	require.False(t, admits(3, job))
+	require.False(t, admits(3, Need{Since: at(3), Deadline: at(60_000)}))
+	require.False(t, g.handlers.restrict(at(3), &entry{urgent: true}))
+	require.False(t, g.handlers.restrict(at(3), &entry{from: at(3), deadline: at(5000)}))
+	require.True(t, admits(4000, job), "the handlers are gone")
 }

@@ -20,7 +20,7 @@ const (
 	minCalls  = 2
 	fullCalls = minCalls * store.MaxBatch
 
-	// maxCalls bounds the memory that calls in flight use. Only a store that is both distant and fast may exceed it.
+	// maxCalls bounds the memory that calls in flight use.
 	maxCalls = 4 * fullCalls
 
 	// guessedRate is the number of requests per second that a store is assumed to handle, unless it was congested within
@@ -97,9 +97,9 @@ func (l *limit) spare(now, deadline time.Time) time.Duration {
 // allowed returns how many calls may be in flight when a caller with this much time to spare sends a request.
 func (l *limit) allowed(now time.Time, spare time.Duration) int {
 	if l.draining(now) {
-		return l.callsIn(min(l.baseline/2, spare))
+		return l.callsIn(l.baseline / 2)
 	}
-	return min(l.callsIn(min(l.target(), spare)), max(l.callsIn(l.normal()), maxCalls))
+	return min(l.callsIn(min(l.target(), spare)), maxCalls)
 }
 
 // draining reports whether the queue inside the store must run empty, so that the baseline can be measured. A drain costs
@@ -143,6 +143,9 @@ func (l *limit) wake(now time.Time) {
 func (l *limit) observe(now time.Time, c Call, outcome Outcome, others int) {
 	took := max(now.Sub(c.sent), time.Microsecond)
 	if outcome <= Released {
+		if took <= l.normal() && l.round.closes > 0 && l.silent(now) {
+			l.endRound(now) // This comes first, because with this response the outage would look like a very slow store.
+		}
 		if l.round.stalled {
 			l.round, l.counted, l.previous = round{}, now, 0
 		}
@@ -164,17 +167,22 @@ func (l *limit) observe(now time.Time, c Call, outcome Outcome, others int) {
 		}
 	}
 	l.round.busy, l.counted = l.round.busy+elapsed, now
-	// Cleanups that have waited through a stall arrive all at once. They would suggest a throughput that the store lacks.
-	if timed || !c.request && took < 2*l.target() {
+	if timed {
 		l.round.add(outcome, took, l.previous)
 	}
+}
+
+// silent reports whether the round consists mostly of abandoned requests, and no response has arrived for a while.
+func (l *limit) silent(now time.Time) bool {
+	slowest := l.round.slowest()
+	return l.round.sums[Abandoned].took > slowest.took/2 && now.Sub(l.heard) > slowest.latency()/2
 }
 
 // endRound draws the conclusion from the current round, and begins the next one.
 func (l *limit) endRound(now time.Time) {
 	rate, slowest := l.round.rate, l.round.slowest()
 	// A store that does not respond has no throughput to measure. The next round begins with its first response.
-	if l.round.sums[Abandoned].took > slowest.took/2 && now.Sub(l.heard) > slowest.latency()/2 {
+	if l.silent(now) {
 		// A flood looks just like an outage, and the old limit would repeat it as soon as the store has recovered.
 		if !l.round.stalled && slowest.count > l.callsIn(Slack) {
 			l.rate /= 2
@@ -224,7 +232,6 @@ func (l *limit) conclude(now time.Time, rate float64, took time.Duration) {
 func (l *limit) measure(now time.Time, took time.Duration, calls int) {
 	wasQueue := l.baseline > 0 && l.draining(now) && took < l.previous*2/3
 	if wasQueue && took > l.normal() { // the rest may be a queue too, or a slower network, so the drain continues
-		l.previous = took
 		return
 	}
 	if took > l.baseline*5/4 && !wasQueue {
@@ -241,7 +248,7 @@ func (l *limit) measure(now time.Time, took time.Duration, calls int) {
 	if l.rate == 0 || now.Sub(l.congested) > troubleWindow { // a low throughput in the past is no longer evidence
 		l.rate = max(l.rate, slowRate)
 	}
-	l.baseline, l.rate = min(l.baseline, took), max(l.rate, l.round.rate, 1/took.Seconds())
+	l.baseline, l.rate = min(l.baseline, took), max(l.rate, l.round.rate)
 	l.round, l.counted = round{}, now.Add(-took)
 }
 

@@ -190,3 +190,47 @@ func TestMeasuringTheBaselineKeepsTheThroughputOfTheRound(t *testing.T) {
 	l.measure(at(0), 250*ms, 1)
 	require.Equal(t, 2000, l.callsIn(time.Second))
 }
+
+func TestQuickResponseEndsAnOutageWithoutMeasuringIt(t *testing.T) {
+	g := Gate{limit: limit{rate: 1000, baseline: ms, expires: at(60_000), counted: at(0)}}
+	sent := make([]Call, 2*minRound)
+	for i := range sent {
+		sent[i] = g.Send(at(0))
+	}
+	g.SendCleanup(at(0))
+	for _, c := range sent {
+		g.End(at(1000), c, Abandoned)
+	}
+	g.End(at(3001), g.Send(at(3000)), Granted)
+	require.InDelta(t, 1000, g.limit.rate, 0)
+}
+
+func TestCallsInFlightHaveAMaximum(t *testing.T) {
+	l := limit{rate: 1e6, baseline: 200 * ms, expires: at(1)}
+	require.Equal(t, maxCalls, l.allowed(at(0), time.Hour))
+}
+
+func TestSlowCallBeyondTheLimitEndsTheGuessUnlessItHasWaitedForALogin(t *testing.T) {
+	for _, first := range []bool{false, true} {
+		l := limit{rate: 100, baseline: ms, expires: at(60_000), counted: at(0)}
+		l.observe(at(500), Call{sent: at(0), load: 100, first: first, request: true}, Granted, 0)
+		require.Equal(t, first, l.congested.IsZero())
+	}
+}
+
+func TestSlowRoundEndsTheGuess(t *testing.T) {
+	l := limit{rate: 1000, baseline: ms, expires: at(1), heard: at(0)}
+	l.conclude(at(0), 100, 500*ms)
+	require.Zero(t, l.guess(at(0), time.Hour))
+}
+
+// The first request of a burst is sent alone, but shares its batch with the rest.
+func TestBurstBehindTheFirstRequestDoesNotRaiseTheBaseline(t *testing.T) {
+	var g Gate
+	first := g.Send(at(0))
+	for range 500 {
+		g.Send(at(0))
+	}
+	g.End(at(3000), first, Granted)
+	require.Equal(t, plausible, g.limit.baseline)
+}

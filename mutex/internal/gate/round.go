@@ -19,8 +19,8 @@ type round struct {
 	stalled bool          // the round began during an outage
 }
 
-// sums holds the responses by outcome. The untimed ones are those to cleanups.
-type sums [Untimed + 1]responses
+// sums holds the responses by outcome.
+type sums [Untimed]responses
 
 // responses is the sum of some responses.
 type responses struct {
@@ -42,7 +42,7 @@ func (r *round) slowest() responses {
 	if kinds[Abandoned].count >= minRound {
 		kinds[Granted] = kinds[Granted].plus(kinds[Abandoned])
 	}
-	return slices.MaxFunc(kinds[:Untimed], func(a, b responses) int { return cmp.Compare(a.took, b.took) })
+	return slices.MaxFunc(kinds[:], func(a, b responses) int { return cmp.Compare(a.took, b.took) })
 }
 
 // add counts a call that has ended. previous is the latency of the round before. It sets a minimum for the length of this
@@ -55,7 +55,7 @@ func (r *round) add(outcome Outcome, took, previous time.Duration) {
 	}
 	// A call that is quicker than the slowest kind counts only in proportion to its latency. If grants take a second and
 	// releases no time, then 100 locks per second need 100 calls in flight, and 200 would wait twice as long.
-	latency, done := slowest.latency(), r.sums[Granted].plus(r.sums[Refused]).plus(r.sums[Released]).plus(r.sums[Untimed])
+	latency, done := slowest.latency(), r.sums[Granted].plus(r.sums[Refused]).plus(r.sums[Released])
 	calls := min(float64(done.count), float64(done.took+r.sums[Abandoned].took)/float64(latency))
 	r.rate = max(calls, 1) / max(r.busy, latency, previous/2).Seconds()
 

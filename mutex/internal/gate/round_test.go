@@ -15,8 +15,6 @@ func TestRoundCountsCallsInProportionToTheirLatency(t *testing.T) {
 	}{
 		"releases that are as slow as grants": {Released, 500 * ms, 200},
 		"releases that take half as long":     {Released, 250 * ms, 150},
-		"quick cleanups":                      {Untimed, ms, 100},
-		"cleanups that have waited for long":  {Untimed, time.Minute, 200},
 		"abandoned requests":                  {Abandoned, 400 * ms, 100},
 	} {
 		r := round{busy: time.Second}

@@ -125,11 +125,16 @@ func TestProcessesTakeTurns(t *testing.T) {
 }
 
 func TestBusyNameIsServedInEachSecond(t *testing.T) {
-	tr := &traffic{process: seeded(t).process(0)}
-	tr.lockOne = func(_ int, done func(bool)) { tr.lock("job", patience{wait: time.Second}, 10*ms, done) }
-	tr.offer(200, 5*time.Second)
-	tr.run(5 * time.Second)
-	assert.GreaterOrEqual(t, slices.Min(tr.ended[:5]), 50, "of 55 that are possible: %v", tr.ended[:5])
+	p, ended := seeded(t).process(0), make([]int, 6)
+	for range 5 * 200 {
+		p.lock("job", patience{wait: time.Second}, 10*ms, func(served bool) {
+			if served {
+				ended[p.at/time.Second]++
+			}
+		})
+		p.run(time.Second / 200)
+	}
+	assert.GreaterOrEqual(t, slices.Min(ended[:5]), 50, "of 55 that are possible: %v", ended[:5])
 }
 
 func TestNextProcessGetsTheLockQuickly(t *testing.T) {

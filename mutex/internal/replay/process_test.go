@@ -5,12 +5,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/aaravsoft/leasehold/mutex/internal/gate"
 	"github.com/aaravsoft/leasehold/mutex/internal/queue"
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// This file stands in for package mutex: it passes events to packages queue and gate, and carries out their decisions.
+// This file stands in for package mutex: it passes events to package queue, and carries out its decisions.
 
 const (
 	ttl     = 30 * time.Second
@@ -21,26 +20,22 @@ const (
 type process struct {
 	*world
 	number   int
-	gate     *gate.Gate // nil for a client without a limiter
-	handsOff bool       // its store supports handoffs
-	crashed  bool       // it no longer sends anything
+	handsOff bool // its store supports handoffs
+	crashed  bool // it no longer sends anything
 
-	beat               queue.Beat
-	probe              timer
-	acquires, releases pipe
-	names              map[string]*nameQueue
-	mayHaveRow         map[string]bool // by owner ID; false if no request of the owner can have written a row
+	beat       queue.Beat
+	names      map[string]*nameQueue
+	mayHaveRow map[string]bool // by owner ID; false if no request of the owner can have written a row
 }
 
 func (w *world) process(number int) *process {
-	return &process{world: w, number: number, gate: new(gate.Gate), names: map[string]*nameQueue{}, mayHaveRow: map[string]bool{}}
+	return &process{world: w, number: number, names: map[string]*nameQueue{}, mayHaveRow: map[string]bool{}}
 }
 
 // patience says how long a caller waits. The zero value waits forever.
 type patience struct {
 	deadline time.Duration // of its context
 	wait     time.Duration // as in WithWait
-	try      bool          // it calls TryLock
 }
 
 // waiter is one call of Lock.
@@ -62,22 +57,18 @@ type waitList struct {
 
 func (l *waitList) init(p *process, callers *queue.Callers, advance func()) {
 	*l = waitList{process: p, callers: callers, waiters: map[*queue.Caller]*waiter{}, wake: advance}
-	callers.Gate, callers.Ticket.Wake, callers.Random = p.gate, advance, p.Rand
+	callers.Random = p.Rand
 }
 
-// waiter returns a new caller, or nil if the limiter rejects it.
+// waiter returns a new caller.
 func (p *process) waiter(how patience, work time.Duration, done func(served bool)) *waiter {
 	c := queue.Caller{Claim: queue.Claim{TTL: ttl}}
 	if how.deadline > 0 {
 		c.Leaves = p.now().Add(how.deadline)
 		c.Ends = c.Leaves
 	}
-	if how.wait > 0 || how.try {
+	if how.wait > 0 {
 		c.LimitWait(p.now(), how.wait, attempt, 0)
-	}
-	if p.gate != nil && p.gate.Full(p.now(), gate.Lane(p.now(), c.Deadline())) {
-		done(false)
-		return nil
 	}
 	return &waiter{c, p.at, work, done}
 }
@@ -106,30 +97,6 @@ func (l *waitList) settle(over []*queue.Caller, at time.Time) {
 		l.drop(c).done(false)
 	}
 	l.set(&l.timer, at, l.wake)
-	l.followGate()
-}
-
-func (p *process) followGate() {
-	if p.gate != nil && p.gate.Waiting() > 0 && p.probe.at.IsZero() {
-		p.set(&p.probe, p.now().Add(gate.Slack), p.openGate)
-	}
-}
-
-func (p *process) openGate() {
-	p.gate.Open(p.now())
-	p.followGate()
-}
-
-// request counts a request against the concurrency limit, and returns the function that ends it.
-func (p *process) request() (end func(gate.Outcome)) {
-	if p.gate == nil {
-		return func(gate.Outcome) {}
-	}
-	c := p.gate.Send(p.now())
-	return func(outcome gate.Outcome) {
-		p.gate.End(p.now(), c, outcome)
-		p.openGate()
-	}
 }
 
 func (p *process) claim(name string) store.Claim {
@@ -140,7 +107,7 @@ func (p *process) claim(name string) store.Claim {
 // acquire sends an Acquire. It later calls either responded, with nil for a grant, or canceled, if cancel was called
 // first.
 func (p *process) acquire(claim store.Claim, responded func(why *store.HeldError), canceled func()) (cancel func()) {
-	end, c, s := p.request(), new(call), &p.server
+	c, s := new(call), &p.server
 	var why *store.HeldError
 	before := p.mayHaveRow[claim.Owner]
 	p.mayHaveRow[claim.Owner] = true
@@ -148,56 +115,34 @@ func (p *process) acquire(claim store.Claim, responded func(why *store.HeldError
 	c.responded = func() {
 		switch {
 		case c.dropped && why == nil:
-			p.release(claim, p.releasing(gate.Untimed))
+			p.release(claim, func() {})
 		case c.dropped, p.crashed:
 		case why == nil:
 			c.dropped = true
-			end(gate.Granted)
-			p.confirm(func() { responded(nil) })
+			responded(nil)
 		default:
 			c.dropped = true
 			p.mayHaveRow[claim.Owner] = before || why.Next
-			end(gate.Refused)
 			responded(why)
 		}
 	}
-	var locked time.Duration
-	if s.locked != nil {
-		locked = s.locked()
-	}
-	switch {
-	case p.crashed:
-	case locked > 0: // a batched statement skips a locked row
-		p.after(locked, func() { s.alone(c) })
-	default:
-		s.send(&p.acquires, c)
+	if !p.crashed {
+		s.send(c)
 	}
 	return func() {
 		p.after(0, func() {
 			if !c.dropped {
 				c.dropped = true
-				end(gate.Abandoned)
 				canceled()
 			}
 		})
 	}
 }
 
-// confirm calls done when a grant has reached the replicas.
-func (p *process) confirm(done func()) {
-	lag := p.server.lag
-	p.after(lag, func() {
-		if p.gate != nil {
-			p.gate.Lag = lag
-		}
-		done()
-	})
-}
-
 func (p *process) release(claim store.Claim, done func()) {
 	s := &p.server
 	delete(p.mayHaveRow, claim.Owner)
-	send := func() { s.send(&p.releases, &call{execute: func() { s.release(claim) }, responded: done}) }
+	send := func() { s.send(&call{execute: func() { s.release(claim) }, responded: done}) }
 	switch {
 	case p.crashed:
 	case s.releaseCost > 0:
@@ -214,23 +159,7 @@ func (p *process) cleanUp(claim store.Claim, done func()) {
 		p.after(0, done)
 		return
 	}
-	end := p.releasing(gate.Untimed)
-	p.release(claim, func() {
-		done()
-		end()
-	})
-}
-
-// releasing counts a release against the concurrency limit, and returns the function that ends it.
-func (p *process) releasing(outcome gate.Outcome) (end func()) {
-	if p.gate == nil {
-		return func() {}
-	}
-	c := p.gate.SendRelease(p.now())
-	return func() {
-		p.gate.End(p.now(), c, outcome)
-		p.openGate()
-	}
+	p.release(claim, done)
 }
 
 // hold does the work of a caller who has acquired a name, and then calls unlock. That function sends the release, and
@@ -240,11 +169,7 @@ func (p *process) hold(w *waiter, claim store.Claim, unlock func(done func())) {
 		p.overlaps++
 	}
 	p.inside[claim.Name] = true
-	h := hold{process: p.number, from: p.at, to: p.at + w.work, waited: p.at - w.came}
-	if deadline := w.Deadline(); !deadline.IsZero() {
-		h.strain = float64(h.waited) / float64(deadline.Sub(epoch)-w.came)
-	}
-	p.holds = append(p.holds, h)
+	p.holds = append(p.holds, hold{process: p.number, from: p.at, to: p.at + w.work, waited: p.at - w.came})
 	if w.work > ttl/3 && !p.crashed { // this stands in for the renewals
 		row := p.server.rows[claim.Name]
 		row.Expires = row.Expires.Add(w.work)
@@ -252,12 +177,8 @@ func (p *process) hold(w *waiter, claim store.Claim, unlock func(done func())) {
 	}
 	p.after(w.work, func() {
 		delete(p.inside, claim.Name)
-		end, began, served := p.releasing(gate.Released), p.at, w.Ends.IsZero() || p.now().Before(w.Ends)
-		unlock(func() {
-			p.slowest = max(p.slowest, p.at-began)
-			end()
-			w.done(served)
-		})
+		served := w.Ends.IsZero() || p.now().Before(w.Ends)
+		unlock(func() { w.done(served) })
 	})
 }
 
@@ -273,9 +194,6 @@ type nameQueue struct {
 // lock acquires a name, works, and unlocks it.
 func (p *process) lock(name string, how patience, work time.Duration, done func(served bool)) {
 	w := p.waiter(how, work, done)
-	if w == nil {
-		return
-	}
 	q := p.names[name]
 	if q == nil {
 		q = &nameQueue{name: name, rules: queue.Queue{Places: true, Beat: &p.beat}}
@@ -348,7 +266,7 @@ func (q *nameQueue) unlock(held store.Claim, done func()) {
 			q.mayHaveRow[q.owner.Owner] = true
 			pass := q.owner
 			pass.Predecessor, pass.Waited = held.Owner, waited
-			q.server.alone(&call{execute: func() { q.handedOff = q.server.acquire(pass) == nil }, responded: func() {
+			q.server.send(&call{execute: func() { q.handedOff = q.server.acquire(pass) == nil }, responded: func() {
 				if q.handedOff {
 					released()
 				} else {
@@ -387,10 +305,9 @@ func (p *process) any(names []string, rotate bool) *setQueue {
 
 // lock acquires one of the names, works, and unlocks it.
 func (q *setQueue) lock(how patience, work time.Duration, done func(served bool)) {
-	if w := q.waiter(how, work, done); w != nil {
-		q.rules.Join(q.now(), &w.Caller)
-		q.add(w)
-	}
+	w := q.waiter(how, work, done)
+	q.rules.Join(q.now(), &w.Caller)
+	q.add(w)
 }
 
 func (q *setQueue) advance() {
@@ -419,11 +336,9 @@ func (q *setQueue) advance() {
 
 func (q *setQueue) survey() {
 	var found store.Survey
-	end := q.request()
-	q.server.alone(&call{execute: func() { found = q.server.survey(q.all) }, responded: func() {
+	q.server.send(&call{execute: func() { found = q.server.survey(q.all) }, responded: func() {
 		q.rules.Surveyed(q.now(), found)
 		q.advance()
-		end(gate.Refused)
 	}})
 }
 

@@ -7,87 +7,33 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// A server executes one statement at a time, in order of arrival. Renewals and releases therefore queue behind
-// acquisitions, and a statement that was sent is executed even if its caller has given up.
+// A server has unlimited capacity. It executes a call that was sent even if its caller has given up.
 type server struct {
 	*world
 	rows rows
 
-	cost        time.Duration // how long the server works on one call
-	releaseCost time.Duration // the extra cost of a release, as with a trigger; only releases wait for it
-	batches     bool          // waiting calls are sent as batched statements, as in the SQL stores
 	roundTrip   span          // of the network
-	lag         time.Duration // how long a grant takes to reach the replicas
-	locked      span          // how long another session keeps the row of a request locked; may be nil
+	releaseCost time.Duration // the extra cost of a release, as with a trigger; only releases wait for it
 
-	free     time.Duration // when the server will have executed all statements received so far
-	released time.Duration // the same for the work that releaseCost stands for
-	mute     time.Duration // the network holds all responses back until then
+	released time.Duration // when the work that releaseCost stands for will be done
 	calls    int
-	polls    int // the number of requests that report an earlier wait
 }
 
 // call is one call of the store.
 type call struct {
 	execute   func() // runs at the server
 	responded func() // runs at the client
-	dropped   bool   // its context was canceled, so it is no longer sent
+	dropped   bool   // its caller no longer waits for the response
 }
 
-// stall makes the server do nothing for a while.
-func (s *server) stall(d time.Duration) { s.free = max(s.free, s.at) + d }
-
-// statement sends calls as one statement, and calls done after their responses have arrived.
-func (s *server) statement(calls []*call, extra time.Duration, done func()) {
-	s.calls += len(calls)
+// send executes a call after half of a round trip, and delivers its response after the other half.
+func (s *server) send(c *call) {
+	s.calls++
 	half := s.roundTrip() / 2
-	s.after(half+extra*time.Duration(len(calls)), func() {
-		s.stall(s.cost * time.Duration(len(calls)))
-		s.after(s.free-s.at, func() {
-			for _, c := range calls {
-				c.execute()
-			}
-			s.after(max(half, s.mute-s.at), func() {
-				for _, c := range calls {
-					c.responded()
-				}
-				done()
-			})
-		})
+	s.after(half, func() {
+		c.execute()
+		s.after(half, c.responded)
 	})
-}
-
-func (s *server) alone(c *call) { s.statement([]*call{c}, 0, func() {}) }
-
-// A pipe carries one kind of call from one process. If calls are batched, two statements can be in flight, and further
-// calls wait for the next one.
-type pipe struct {
-	cost     time.Duration // the extra time that a batched statement takes for each call; no other statement waits for it
-	waiting  []*call
-	inFlight int
-}
-
-func (s *server) send(p *pipe, c *call) {
-	if !s.batches {
-		s.alone(c)
-		return
-	}
-	if p.waiting = append(p.waiting, c); len(p.waiting) == 1 {
-		s.after(0, func() { s.flush(p) }) // calls of the same instant are batched
-	}
-}
-
-func (s *server) flush(p *pipe) {
-	p.waiting = slices.DeleteFunc(p.waiting, func(c *call) bool { return c.dropped })
-	for p.inFlight < 2 && len(p.waiting) > 0 {
-		n := min(len(p.waiting), store.MaxBatch)
-		p.inFlight++
-		s.statement(p.waiting[:n], p.cost, func() {
-			p.inFlight--
-			s.flush(p)
-		})
-		p.waiting = p.waiting[n:]
-	}
 }
 
 type rows map[string]store.Lease
@@ -102,9 +48,6 @@ func (s *server) row(name string) store.Lease {
 
 // acquire executes an Acquire. It returns nil for a grant, and otherwise the reason for the refusal.
 func (s *server) acquire(c store.Claim) *store.HeldError {
-	if c.Waited > 0 {
-		s.polls++
-	}
 	place := c.Place()
 	d := store.Decide(c, s.now(), s.row(c.Name), s.row(place))
 	if d.Refusal == nil {

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"container/heap"
 	"flag"
 	"math/rand/v2"
 	"testing"
@@ -11,7 +12,7 @@ import (
 
 const ms = time.Millisecond
 
-var seed = flag.Uint64("seed", 1, "the seed of all tests, and the first cell of TestGrid")
+var seed = flag.Uint64("seed", 1, "the seed of all tests")
 
 var epoch = time.Unix(1e9, 0)
 
@@ -21,24 +22,21 @@ type world struct {
 	at     time.Duration // since the epoch
 	events events
 	serial int // numbers the events and the owner IDs
-	halted bool
 
 	server server
 	holds  []hold          // in the order of the grants
 	inside map[string]bool // the names that are held
 
-	overlaps int           // the number of grants of a name that was still held
-	slowest  time.Duration // the longest latency of a renewal, or of the release of a held lock
+	overlaps int // the number of grants of a name that was still held
 }
 
 // A hold is the record of one lock, from its grant to the end of its work.
 type hold struct {
 	process          int
 	from, to, waited time.Duration
-	strain           float64 // the share of its time that the caller spent waiting, or zero if it had no deadline
 }
 
-// newWorld returns a world whose server has unlimited capacity and a latency of 4 ms ± 20 %.
+// newWorld returns a world whose server has a latency of 4 ms ± 20 %.
 func newWorld(seed uint64) *world {
 	w := &world{Rand: rand.New(rand.NewPCG(seed, 0)), inside: map[string]bool{}}
 	w.server = server{world: w, rows: rows{}, roundTrip: w.between(3200*time.Microsecond, 4800*time.Microsecond)}
@@ -62,14 +60,14 @@ func (w *world) now() time.Time { return epoch.Add(w.at) }
 // after schedules f to be called after d. Events for the same instant run in the order in which they were scheduled.
 func (w *world) after(d time.Duration, f func()) {
 	w.serial++
-	w.events.push(event{w.at + max(d, 0), w.serial, f})
+	heap.Push(&w.events, event{w.at + max(d, 0), w.serial, f})
 }
 
 // run advances the clock by d, and runs the events that become due.
 func (w *world) run(d time.Duration) {
 	end := w.at + d
-	for len(w.events) > 0 && w.events[0].at <= end && !w.halted {
-		e := w.events.pop()
+	for len(w.events) > 0 && w.events[0].at <= end {
+		e := heap.Pop(&w.events).(event)
 		w.at = e.at
 		e.do()
 	}
@@ -118,35 +116,16 @@ func (e event) before(other event) bool {
 	return e.at < other.at || e.at == other.at && e.serial < other.serial
 }
 
-// events is a binary heap with the earliest event first. It does not use container/heap, whose interface calls and
-// allocations took a fifth of the time of TestGrid.
+// events is a heap with the earliest event first.
 type events []event
 
-func (h *events) push(e event) {
-	*h = append(*h, e)
-	h.moveUp(len(*h)-1, e)
-}
+func (h *events) Len() int           { return len(*h) }
+func (h *events) Less(i, j int) bool { return (*h)[i].before((*h)[j]) }
+func (h *events) Swap(i, j int)      { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
+func (h *events) Push(e any)         { *h = append(*h, e.(event)) }
 
-// moveUp puts e at index i, or as far above it as the order requires.
-func (h *events) moveUp(i int, e event) {
-	all := *h
-	for ; i > 0 && e.before(all[(i-1)/2]); i = (i - 1) / 2 {
-		all[i] = all[(i-1)/2]
-	}
-	all[i] = e
-}
-
-func (h *events) pop() event {
-	all := *h
-	first, n, gap := all[0], len(all)-1, 0
-	for child := 1; child < n; child = 2*gap + 1 {
-		if child+1 < n && all[child+1].before(all[child]) {
-			child++
-		}
-		all[gap], gap = all[child], child
-	}
-	h.moveUp(gap, all[n])
-	all[n] = event{}
-	*h = all[:n]
-	return first
+func (h *events) Pop() any {
+	last := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
+	return last
 }
