@@ -115,9 +115,9 @@ func TestPruneKeepsTheLastRunsAndTheLastSuccess(t *testing.T) {
 	assert.ElementsMatch(t, []int{-1, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12}, codes)
 }
 
-func TestOnlyErrorsAreMaskedOnReading(t *testing.T) {
+func TestErrorsAndNotesAreMaskedOnReading(t *testing.T) {
 	const text = "see postgres://app:s3cret@db"
 	history, err := Read(t.Context(), storeWith(t, Run{Name: "job", Outcome: Failed, Detail: text}, Run{Name: "job", Outcome: Paused, Detail: text}), "job")
 	require.NoError(t, err)
-	assert.Equal(t, []string{text, "see postgres://app:xxxxx@db"}, []string{history[0].Detail, history[1].Detail})
+	assert.Equal(t, []string{"see postgres://app:xxxxx@db", "see postgres://app:xxxxx@db"}, []string{history[0].Detail, history[1].Detail})
 }

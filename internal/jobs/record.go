@@ -84,9 +84,7 @@ func parse(row store.Lease) (Run, bool) {
 	if row.Left <= 0 || json.Unmarshal([]byte(row.Metadata), &rec) != nil || rec.Outcome == "" || store.ValidateName(rec.Name) != nil {
 		return Run{}, false
 	}
-	if rec.Outcome != Paused { // the note of a pause was written for people to read
-		rec.Detail = withoutPasswords(rec.Detail) // release 0.4.0 stored errors as they were
-	}
+	rec.Detail = withoutPasswords(rec.Detail) // Notes of pauses, and the errors of release 0.4.0, are stored as they were.
 	return Run{
 		Name: rec.Name, Owner: row.Owner, Began: rec.Began, Outcome: rec.Outcome, Slots: rec.Slots, Slot: rec.Slot, Code: rec.Code, Detail: rec.Detail,
 		Took: time.Duration(rec.Took) * time.Millisecond, Late: time.Duration(rec.Late) * time.Millisecond,

@@ -12,24 +12,34 @@ var (
 	// that contain an unescaped @ or /.
 	passwordInURL = regexp.MustCompile(`(://[^\s:/]*:)\S+@`)
 
-	// hostsAndPorts matches the start of a URL that has no user info: its authority ends without an @, and its colons
-	// belong to ports or to an IPv6 address. An @ after that is part of the path or the query, as in ":8443/npm/@shop".
+	// hostsAndPorts matches the start of a URL that seems to have no user info: its authority ends without an @, and its
+	// colons belong to ports or to an IPv6 address.
 	hostsAndPorts = regexp.MustCompile(`^://(?:,?(?:\[[\w:.%]+\](?::\d+)?|[\w.-]+:\d+))+[/?#"]`)
 
+	// An @ is common in the path or the query of these schemes, as in "https://example.com:8443/npm/@shop". In the URL of a
+	// database, it is common only in the parameter for the user.
+	webScheme     = regexp.MustCompile(`(?i)\b(?:https?|wss?|grpcs?|s?ftps?|ssh|git|oci|docker)$`)
+	userParameter = regexp.MustCompile(`(?i)^[^@]*[?&]user[^=@&]*=[^@&]*@$`)
+
 	// The MySQL driver has a format of its own: "app:PASSWORD@tcp(db)/orders", or "app:PASSWORD@/orders" for the default
-	// host. The second pattern starts at the beginning of a word and cannot cross a "//", so it does not match in a URL.
+	// host.
 	passwordBeforeNetwork  = regexp.MustCompile(`([^\s:/]:)\S+(@(?:tcp[46]?|unix)\()`)
-	passwordBeforeDatabase = regexp.MustCompile(`((?:^|\s)[^\s/]*?[^\s:/]:)/?[^\s/]+(?:/[^\s/]+)*/?(@/)`)
+	passwordBeforeDatabase = regexp.MustCompile(`([^\s:/]:)\S+(@/)`)
 
 	passwordParameter = regexp.MustCompile(`(?i)((?:password|passwd|pwd)\s*=\s*)(?:'[^']*'|"[^"]*"|\{[^}]*\}|[^\s;&]+)`)
 )
 
-// withoutPasswords masks the passwords of connection strings in the text of an error, because everyone who can read the
-// table can see that text. It knows the syntax of connection strings only, and cannot find other secrets.
+// withoutPasswords masks the passwords of connection strings in an error or a note, because everyone who can read the
+// history can see that text. It knows the syntax of connection strings only, and cannot find other secrets.
 func withoutPasswords(text string) string {
 	text = withoutURLPasswords(text)
 	text = passwordBeforeNetwork.ReplaceAllString(text, "${1}"+mask+"${2}")
-	text = passwordBeforeDatabase.ReplaceAllString(text, "${1}"+mask+"${2}")
+	text = passwordBeforeDatabase.ReplaceAllStringFunc(text, func(match string) string {
+		if strings.Contains(match, "://") { // URLs are masked already.
+			return match
+		}
+		return passwordBeforeDatabase.ReplaceAllString(match, "${1}"+mask+"${2}")
+	})
 	return passwordParameter.ReplaceAllString(text, "${1}"+mask)
 }
 
@@ -41,7 +51,7 @@ func withoutURLPasswords(text string) string {
 			return done.String() + text
 		}
 		start, password, end := at[0], at[3], at[1]
-		if hostsAndPorts.MatchString(text[start:end]) {
+		if hasNoUserInfo(text[:start], text[start:end]) {
 			done.WriteString(text[:password]) // the rest is still searched, since a query may contain another URL
 			text = text[password:]
 		} else {
@@ -49,4 +59,11 @@ func withoutURLPasswords(text string) string {
 			text = text[end:]
 		}
 	}
+}
+
+// hasNoUserInfo reports whether the last @ of a URL belongs to its path or its query. before ends with the scheme, and
+// rest runs from "://" to that @. The syntax alone cannot decide this, because the user and the password in
+// "postgres://app:7/Kq2x@db" also read as a host, a port and a path.
+func hasNoUserInfo(before, rest string) bool {
+	return hostsAndPorts.MatchString(rest) && (webScheme.MatchString(before) || userParameter.MatchString(rest))
 }

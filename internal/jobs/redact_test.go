@@ -9,6 +9,14 @@ import (
 func TestPasswordsAreMasked(t *testing.T) {
 	for text, want := range map[string]string{
 		`open "postgres://app:s3cr@t@db:5432/x": refused`:    `open "postgres://app:xxxxx@db:5432/x": refused`,
+		`postgres://app:2024#Winter@db/x`:                    `postgres://app:xxxxx@db/x`,
+		`postgres://app:7/Kq2x@db/x`:                         `postgres://app:xxxxx@db/x`,
+		`jdbc:MySQL://app:7?a=b@db/x`:                        `jdbc:MySQL://app:xxxxx@db/x`,
+		`sqlserver://app:1/a@db`:                             `sqlserver://app:xxxxx@db`,
+		`mongodb+srv://app:1/a@db`:                           `mongodb+srv://app:xxxxx@db`,
+		`postgres://app:s3cret@/x`:                           `postgres://app:xxxxx@/x`,
+		`app:ab//cd@/orders`:                                 `app:xxxxx@/orders`,
+		`mysql/app:s3cret@/orders`:                           `mysql/app:xxxxx@/orders`,
 		`redis://:s3cr/t@cache`:                              `redis://:xxxxx@cache`,
 		`postgres://app:1234@db/x`:                           `postgres://app:xxxxx@db/x`,
 		`postgres://app:12a/b?c@[::1]/x`:                     `postgres://app:xxxxx@[::1]/x`,
