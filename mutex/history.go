@@ -26,7 +26,8 @@ type Run struct {
 // Outcome describes how a run ended. Future versions may add outcomes.
 type Outcome string
 
-// The outcomes of a run.
+// The outcomes of a run. Only Do, DoTx and Once see how the work has ended. A run that uses Lock and Unlock counts as
+// Succeeded even if it has returned an error or panicked, unless it calls the guard's Fail before Unlock.
 const (
 	Running    Outcome = "running"    // the holder is still renewing the lock
 	Succeeded  Outcome = "succeeded"  // the lock was unlocked, and none of the following happened

@@ -93,7 +93,10 @@ func WithMaxHold(d time.Duration) Option {
 
 // WithMinHold keeps the name locked for at least d after it was acquired, even if the guard is unlocked earlier or the
 // process crashes. Use it for a scheduled job, which could otherwise finish on one instance and then run again on an
-// instance whose clock is behind. [Client.Once] is a convenient wrapper for this option.
+// instance whose clock is behind.
+//
+// Run a job with [Client.Once], which is a wrapper for this option, or with [Client.Do]. Both record an error or a panic
+// of the job as a failure. A deferred Unlock cannot see either, and records a success unless you call the guard's Fail.
 //
 // Choose a d that is more than twice the clock skew between the instances, and less than the job's interval minus that
 // skew. It can be up to 35 days.

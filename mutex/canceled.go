@@ -1,0 +1,45 @@
+package mutex
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/aaravsoft/leasehold/guard"
+)
+
+// This file explains in the log why the work under a lock was canceled. A common mistake is to pass Lock a context that
+// was meant to limit only the wait. The work then fails with a bare "context canceled", or continues without a lock.
+
+// reportCancellation is called after each change of the guard's state. It warns when the renewals stop. The cancellation
+// itself is also what happens whenever an HTTP client disconnects, so it is logged only once for each call site.
+func (h *heldLock) reportCancellation(before, after guard.State) {
+	// Work that stops quickly is unlocked before its drain has been reported.
+	stopped := (after.Draining || after.Unlocked) && !before.Draining && !before.Unlocked
+	abandoned := after.Abandoned && !before.Abandoned
+	if h.drops == nil || before.Loss != nil || !stopped && !abandoned || h.client.isClosing() { // Close reports its own locks.
+		return
+	}
+	if stopped && !h.follows && !h.unused.Load() && h.parent.Err() != nil {
+		if _, seen := h.client.events.explained.LoadOrStore(h.drops.stack, true); !seen {
+			h.emit(evCanceled, Event{Err: cancellation{context.Cause(h.parent), h.drops}})
+		}
+	}
+	if abandoned {
+		h.emit(evAbandoned, Event{Err: cancellation{context.Cause(h.parent), h.drops}})
+	}
+}
+
+// cancellation is the detail of these log records. Its text is built on the logger's goroutine, because the cause is the
+// user's error.
+type cancellation struct {
+	cause error // of the caller's context, or nil if that is still live
+	taken *dropWatch
+}
+
+func (c cancellation) Error() string {
+	if c.cause == nil {
+		return fmt.Sprintf("taken in %s: WithMaxHold has run out; the work must stop when the guard's context is canceled", c.taken.site())
+	}
+	return fmt.Sprintf("taken in %s: %v; the context that is passed to Lock or Do also limits how long the lock is held, "+
+		"so use WithWait to limit only the wait, and pass the guard's context to the work", c.taken.site(), c.cause)
+}
