@@ -41,7 +41,7 @@ import (
 //   - [store.ErrMisconfigured] if the store does not support fences. All stores of this module do.
 func (g *Guard) Fence(ctx context.Context, tx any) error {
 	if err := g.fence(ctx, tx); err != nil {
-		return progress.Mark(fmt.Errorf("guard: fence %q: %w", g.Name(), err), progress.Started)
+		return progress.MarkWrapper(fmt.Errorf("guard: fence %q: %w", g.Name(), err), progress.Started)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (g *Guard) transact(tx link.Tx) (mayHaveCommitted bool, err error) {
 	if err != nil {
 		err = fmt.Errorf("guard: do %q: begin: %w", g.Name(), err)
 		if errors.Is(err, store.ErrUnclear) { // a statement of the dialect timed out, but there is nothing to commit yet
-			err = progress.Mark(err, progress.Started)
+			err = progress.MarkWrapper(err, progress.Started)
 		}
 		return false, err
 	}
@@ -202,6 +202,6 @@ func (g *Guard) commit(tx link.Tx) (mayHaveCommitted bool, err error) {
 	case g.control.lock.Dialect.Refused(err):
 		return false, fmt.Errorf("commit: %w", err)
 	default:
-		return true, progress.Mark(&store.UnavailableError{Op: "commit", Unclear: true, Err: err}, progress.Unknown)
+		return true, &store.UnavailableError{Op: "commit", Unclear: true, Err: err}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/aaravsoft/leasehold/internal/clock"
+	"github.com/aaravsoft/leasehold/internal/progress"
 	"github.com/aaravsoft/leasehold/internal/tenure"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -17,6 +18,10 @@ import (
 // If this Lease already holds the lease, TryAcquire does the same as [Lease.TryRenew]. In particular, it returns
 // ErrLost once if the lease was lost, because your work under the old lease must stop before a new hold can begin.
 func (l *Lease) TryAcquire(ctx context.Context) error {
+	return progress.MarkRequest(l.tryAcquire(ctx), progress.Unstated)
+}
+
+func (l *Lease) tryAcquire(ctx context.Context) error {
 	if err := l.begin(ctx, "acquire"); err != nil {
 		return err
 	}
@@ -74,6 +79,10 @@ func (l *Lease) acquire(ctx context.Context, t *tenure.Tenure) error {
 // [store.ErrLost] is final: stop your work immediately, and then call [Lease.TryRelease]. Any other error says nothing
 // about the lease, so you can retry while [Lease.Remaining] is positive.
 func (l *Lease) TryRenew(ctx context.Context) error {
+	return progress.MarkRequest(l.tryRenew(ctx), progress.Started)
+}
+
+func (l *Lease) tryRenew(ctx context.Context) error {
 	if err := l.begin(ctx, "renew"); err != nil {
 		return err
 	}
@@ -145,6 +154,10 @@ func (l *Lease) renewed(t *tenure.Tenure, sent clock.Instant, row store.Lease, e
 // TryRelease also works if ctx is already canceled, which is common in a deferred call. Only the usual timeout applies
 // then.
 func (l *Lease) TryRelease(ctx context.Context) error {
+	return progress.MarkRequest(l.tryRelease(ctx), progress.Started)
+}
+
+func (l *Lease) tryRelease(ctx context.Context) error {
 	if ctx.Err() != nil {
 		ctx = context.WithoutCancel(ctx)
 	}

@@ -85,7 +85,7 @@ func (c *Client) LockAll(ctx context.Context, names []string, opts ...Option) (G
 }
 
 func lockAllError(err error) error {
-	return progress.Mark(fmt.Errorf("mutex: lock all: %w", err), progress.NotStarted)
+	return progress.MarkWrapper(fmt.Errorf("mutex: lock all: %w", err), progress.NotStarted)
 }
 
 // Guards are the locks that one [Client.LockAll] has acquired, in the order of acquisition. Do not modify the slice,

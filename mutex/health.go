@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/progress"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/breaker"
 )
@@ -58,5 +59,5 @@ func (c *Client) probeStore(ctx context.Context) error {
 	if errors.Is(err, store.ErrLost) {
 		return nil // expected, because nothing was held
 	}
-	return err
+	return progress.MarkRequest(err, progress.Started)
 }

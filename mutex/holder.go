@@ -24,7 +24,7 @@ func (c *Client) Holder(ctx context.Context, name string) (lease store.Lease, he
 	switch lease, err = c.readRow(ctx, name); {
 	case errors.Is(err, store.ErrNotFound):
 	case err != nil:
-		return store.Lease{}, false, progress.WithoutWork(fmt.Errorf("mutex: holder of %.200q: %w", name, err))
+		return store.Lease{}, false, progress.MarkWrapper(fmt.Errorf("mutex: holder of %.200q: %w", name, err), progress.NotStarted)
 	case lease.Left > 0 && !store.IsFinished(lease.Owner) && !c.outlivesItsHolder(ctx, lease):
 		lease.Token, lease.Version = 0, 0 // a fencing token is given only to the holder
 		return lease, true, nil

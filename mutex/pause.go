@@ -87,7 +87,7 @@ func jobError(op, name string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return progress.WithoutWork(fmt.Errorf("mutex: %s %.200q: %w", op, name, err))
+	return progress.MarkWrapper(fmt.Errorf("mutex: %s %.200q: %w", op, name, err), progress.NotStarted)
 }
 
 // jobsLeftBehind returns the errors that Close reports for unfinished pauses and missing records.

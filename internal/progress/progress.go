@@ -2,11 +2,12 @@
 //
 // The class of an error does not say that. For example, store.ErrHeld usually means that the work never started, so the
 // request is safe to retry. But work that has already sent an email can fail with the same error, because it needed a
-// second lock. So the code that knows the state records it on the error with [Mark] or [AfterStart], and the code that
-// decides about a retry reads it with [Of].
+// second lock. So the code that knows the state records it on the error with [Mark] or one of its
+// variants, and the code that decides about a retry reads it with [Of].
 package progress
 
 import (
+	"cmp"
 	"errors"
 	"sync/atomic"
 
@@ -25,13 +26,20 @@ const (
 	Unknown                 // the work may have committed or completed
 )
 
-// marked is an error with the state of its call. It has the same text and class as the error that it wraps.
+// marked is an error with the state of its call. It has the same class as the error that it wraps.
 type marked struct {
-	err   error
-	state atomic.Int32
+	message error // provides the text
+	err     error
+	state   atomic.Int32
 }
 
-func (m *marked) Error() string { return m.err.Error() }
+func newMarked(message, err error, s State) *marked {
+	m := &marked{message: message, err: err}
+	m.state.Store(int32(s))
+	return m
+}
+
+func (m *marked) Error() string { return m.message.Error() }
 func (m *marked) Unwrap() error { return m.err }
 
 // Mark returns err with a state, which replaces any state that err already has. It returns nil if err is nil.
@@ -39,10 +47,40 @@ func Mark(err error, s State) error {
 	if err == nil {
 		return nil
 	}
-	m := &marked{err: err}
-	m.state.Store(int32(s))
-	return m
+	return newMarked(err, err, s)
 }
+
+// MarkWrapper is like [Mark] for an error that only adds text to another one, such as the result of fmt.Errorf with one
+// %w. The mark takes the place of that wrapper, so a single errors.Unwrap still finds the other error.
+func MarkWrapper(wrapper error, s State) error {
+	return newMarked(wrapper, cmp.Or(errors.Unwrap(wrapper), wrapper), s)
+}
+
+// MarkRequest is like [Mark] for the calls that return the store's own error, such as Unlock. Applications assert the
+// type of that error, so the mark goes inside a copy of it. An error of another class than [store.ErrUnavailable] is
+// returned unchanged.
+func MarkRequest(err error, s State) error {
+	if !errors.Is(err, store.ErrUnavailable) || Of(err) == s {
+		return err
+	}
+	original, ok := err.(*store.UnavailableError) //nolint:errorlint // only the outermost error has a type to keep
+	if !ok || original.Err == nil {
+		return Mark(err, s)
+	}
+	copied := *original
+	copied.Err = requestCause{original, s}
+	return &copied
+}
+
+// requestCause stands for the Err of an error that [MarkRequest] has copied.
+type requestCause struct {
+	original *store.UnavailableError
+	state    State
+}
+
+func (c requestCause) Error() string        { return c.original.Err.Error() }
+func (c requestCause) Unwrap() error        { return c.original.Err }
+func (c requestCause) Is(target error) bool { return target == error(c.original) }
 
 // Of returns the state of the call that returned err. For joined errors it returns the greatest of their states.
 func Of(err error) State {
@@ -50,7 +88,7 @@ func Of(err error) State {
 	case *marked:
 		return State(e.state.Load())
 	case *store.UnavailableError:
-		return ofUnmarked(e)
+		return ofUnavailable(e)
 	case interface{ Unwrap() error }:
 		return Of(e.Unwrap())
 	case interface{ Unwrap() []error }:
@@ -63,26 +101,19 @@ func Of(err error) State {
 	return Unstated
 }
 
-// ofUnmarked returns the state for an error that no lock or guard has marked, such as one from package lease or from a
-// fake in an application's test.
-func ofUnmarked(e *store.UnavailableError) State {
-	switch {
-	case e == nil, e.Op == "acquire":
-	case e.Op == "release":
-		return Started
-	case e.Unclear:
+// ofUnavailable returns the state of a failed request. An unknown outcome counts as that of a commit, unless the code that
+// sent the request has stated otherwise. The opposite default could run a job twice.
+func ofUnavailable(e *store.UnavailableError) State {
+	if e == nil {
+		return Unstated
+	}
+	if cause, ok := e.Err.(requestCause); ok { //nolint:errorlint // a deeper mark belongs to another request
+		return cause.state
+	}
+	if e.Unclear {
 		return Unknown
 	}
 	return Unstated
-}
-
-// WithoutWork returns the error of a call that runs no work, such as reading a job's history. It keeps a state that err
-// already has.
-func WithoutWork(err error) error {
-	if Of(err) == Unstated {
-		return Mark(err, NotStarted)
-	}
-	return err
 }
 
 // AfterStart records that the work which returned err has run. If err wraps the failure of a nested call, that failure no
@@ -93,15 +124,6 @@ func WithoutWork(err error) error {
 func AfterStart(err error) error {
 	if m, ok := errors.AsType[*marked](err); ok {
 		m.state.CompareAndSwap(int32(NotStarted), int32(Started))
-	}
-	return err
-}
-
-// AfterRelease returns the error of a release. The work came before the release, so the call has started. If the outcome of
-// the release is unknown, that says nothing about the work.
-func AfterRelease(err error) error {
-	if errors.Is(err, store.ErrUnavailable) && Of(err) != Started {
-		return Mark(err, Started)
 	}
 	return err
 }
