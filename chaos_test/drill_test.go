@@ -76,11 +76,11 @@ func TestDrills(t *testing.T) {
 		name  string
 		start func(*testing.T) newOperator
 		steps int
-		seeds []uint64 // without -chaos.drills; together they draw each of the cluster's mistakes
+		seeds []uint64 // without -chaos.drills; together they draw each of the cluster's mistakes, upgrades and restores
 	}{
-		{"PostgreSQL", startPostgresDrills, 5, []uint64{1, 2, 5, 10, 13}},
+		{"PostgreSQL", startPostgresDrills, 5, []uint64{101, 103, 111, 112, 119}},
 		{"Galera", startGaleraDrills, 4, []uint64{3, 6}},
-		{"group", startGroupDrills, 4, []uint64{2, 4}},
+		{"group", startGroupDrills, 4, []uint64{102, 103}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			operate := c.start(t)
