@@ -25,6 +25,7 @@ import (
 // keeps its metadata unless [WithMetadata] replaces it. Adopt waits while the store is unavailable, and while a guard has
 // borrowed the lock. If it gives up with [ErrUnclear], it may have used up the handle, and then frees the lock.
 // To make that rare, Adopt retries for five seconds once it has sent its statement, even if [WithWait] is shorter.
+// With replicas, [Config].ConfirmTimeout is added to those five seconds.
 func (c *Client) Adopt(ctx context.Context, h Handle, opts ...Option) (g *Guard, err error) {
 	err = c.withHandle(ctx, "adopt", h, func(h handle.Handle) error {
 		g, err = (&adoption{handleCall: handleCall{client: c, handle: h}}).run(ctx, opts)
@@ -140,7 +141,8 @@ func (a *adoption) attempt(ctx context.Context, first bool) result {
 	if !a.sent {
 		a.sent, a.firstSent = true, c.clk.Now()
 		if !a.borrows { // From now on, giving up would cost the lock.
-			a.deadline, a.forReplicas = time.Now().Add(max(time.Until(a.deadline), handleLimit)), a.timing.confirm
+			left := max(time.Until(a.deadline), handleLimit)
+			a.deadline, a.forReplicas = time.Now().Add(left), max(handleLimit+a.timing.confirm-left, 0)
 		}
 	}
 	t := a.newTakeover(row)

@@ -98,10 +98,10 @@ func (h *heldLock) passToHandle(request *detachment, within time.Duration) error
 	err := retry(ctx, nil, k.timeLeft, func(bool) (err error) {
 		res := k.takeOver(ctx, next, own.Owner)
 		mayHavePassed = mayHavePassed || res.Err == nil || errors.Is(res.Err, ErrUnclear)
-		if row = res.Lease; res.Kind != tenure.Refused {
+		if row = res.Lease; res.Kind != tenure.Refused && !tenure.RowMayExplain(res.Err) {
 			return res.Err
 		}
-		// All attempts have the same owner ID, so this renewal succeeds if an earlier one was applied.
+		// All attempts have the same owner ID, so this renewal succeeds if any of them was applied.
 		if row, err = k.renew(ctx, next.Claim().Owner); !errors.Is(err, ErrLost) {
 			return err
 		}

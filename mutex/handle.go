@@ -25,6 +25,10 @@ import (
 // length is 31 characters plus four thirds of the name's bytes. All calls ignore white space around a handle, and return
 // [ErrInvalid] for a damaged one without using the database.
 //
+// A call with a handle needs several requests. So that it works on a slow database, up to five seconds that it spends on
+// requests with a response do not count against its time limit, and its last attempt may take another second. Use a
+// context for an exact limit.
+//
 // Treat a handle like a session cookie. It contains no connection string or password, and it cannot be computed from the
 // table or from an error. But whoever can pass it to your service controls this one lock, and can read its name.
 type Handle string

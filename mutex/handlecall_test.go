@@ -125,6 +125,15 @@ func TestUnknownOutcomesOfHandles(t *testing.T) {
 		}})
 		require.ErrorIs(t, r.client(three()).Release(t.Context(), h), ErrUnclear)
 	})
+	bubble(t, "Detach and Unlock recognize a handoff that the store never confirms", func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(three())
+		borrowed, plain := mustBorrow(t, c, mustDetach(t, c, time.Hour)), mustLock(t, c, "b")
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Lose: unclearError(errDown)})
+		require.NoError(t, borrowed.Unlock())
+		_, err := c.Detach(plain, time.Hour)
+		require.NoError(t, err)
+	})
 	bubble(t, "the only Adopt is no duplicate if its own row has expired", func(t *testing.T) {
 		r := newRig(t)
 		c := r.client(three())

@@ -35,16 +35,29 @@ func (t *Tenure) passToHeir(ctx context.Context, end time.Time, late lateFunc) (
 			late([]store.Result{{Lease: row}}, err)
 		}
 	})
-	if !errors.Is(err, store.ErrHeld) {
+	switch {
+	case !RowMayExplain(err):
 		return []store.Result{{Lease: row}}, err
+	case errors.Is(err, store.ErrHeld):
+		err = ErrRowChanged
+	default:
+		t.on(evPassUnclear)
 	}
-	if row, err = t.calls.PrimaryRow(ctx, time.Until(end), claim.Name); err != nil || row.Owner == claim.Owner {
-		return []store.Result{{Lease: row}}, err
-	}
-	if loss := store.Lost(t.claim, row); loss != nil {
+	row, readErr := t.calls.PrimaryRow(ctx, time.Until(end), claim.Name)
+	switch loss := store.Lost(t.claim, row); {
+	case readErr != nil, loss == nil:
+		return nil, err
+	case row.Owner == claim.Owner:
+		return []store.Result{{Lease: row}}, nil
+	default:
 		return []store.Result{{Lease: row, Err: loss}}, nil
 	}
-	return nil, ErrRowChanged
+}
+
+// RowMayExplain reports whether it is worth looking at the row after a handoff has failed with err. If a handoff is repeated
+// after it has been applied, a store may refuse it, or report an unknown outcome.
+func RowMayExplain(err error) bool {
+	return errors.Is(err, store.ErrHeld) || errors.Is(err, store.ErrUnclear) && !errors.Is(err, store.ErrLimit)
 }
 
 // blocksFor returns how long the row keeps others waiting if it is not released. A borrowed row returns to its handle by
