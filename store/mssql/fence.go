@@ -109,7 +109,7 @@ func refusedCommit(err error) bool { return all(err).has(link.SQLServerRefusals)
 // errSnapshot refuses SNAPSHOT isolation. The fence updates the lease row, and under SNAPSHOT that fails with an update
 // conflict whenever the lease was renewed during the transaction.
 var errSnapshot = fmt.Errorf("%w transaction: under SNAPSHOT isolation the fence fails after each renewal of the lease: "+
-	"use READ COMMITTED, REPEATABLE READ or SERIALIZABLE", store.ErrInvalid)
+	"use READ COMMITTED (Babelfish runs REPEATABLE READ as SNAPSHOT)", store.ErrInvalid)
 
 // checkIsolation lets DoTx refuse a level before it runs the work.
 func checkIsolation(level sql.IsolationLevel) error {

@@ -26,16 +26,8 @@ WHERE NOT EXISTS (SELECT 1 FROM {table} AS l WITH (NOLOCK, FORCESEEK) WHERE l.Le
 const liveSQL = `OPENJSON(@p1) WITH (n NVARCHAR(200)) AS c
 INNER LOOP JOIN {table} AS l WITH (NOLOCK, FORCESEEK) ON l.LeaseName {= c.n} WHERE {expiry} > @now`
 
-// Babelfish does not decode escape sequences in JSON. So quotes and backslashes are sent as two control characters,
-// which JSON does not escape and which no name can contain. unmask rewrites surveySQL to change them back.
-var (
-	mask   = strings.NewReplacer(`"`, "\u0091", `\`, "\u0092")
-	unmask = strings.NewReplacer("c.n", unmaskSQL("c.n"), "c.p", unmaskSQL("c.p"))
-)
-
-func unmaskSQL(column string) string {
-	return `CAST(REPLACE(REPLACE(` + column + `, NCHAR(145), N'"'), NCHAR(146), N'\') AS NVARCHAR(200))`
-}
+// unmask rewrites surveySQL for names that are masked.
+var unmask = strings.NewReplacer("c.n", unmaskSQL("c.n", 200), "c.p", unmaskSQL("c.p", 200))
 
 // The kinds of rows in the response to surveySQL.
 const (

@@ -64,7 +64,8 @@ func newBatches(t table, d variant, collation string) *batches {
 	both := func(sql string) seeking { return seeking{finish(sql), finish(withoutHints.Replace(sql))} }
 	return &batches{
 		variant:     d,
-		acquireMany: of(acquireManySQL), passMany: of(passManySQL), nextMany: of(nextManySQL), laterMany: of(laterManySQL),
+		acquireMany: of(d.unmaskMetadata(acquireManySQL)), passMany: of(d.unmaskMetadata(passManySQL)),
+		nextMany: of(nextManySQL), laterMany: of(laterManySQL),
 		renewMany: of(renewManySQL), renewEach: of(renewEachSQL), releaseMany: of(d.releaseManySQL), finishMany: of(finishManySQL),
 		look: both(d.byKey(lookSQL)), freeMany: both(d.byKey(freeManySQL)), sweep: both(d.byKey(sweepSQL)),
 		survey: both(d.byKey(surveySQL)), surveyMasked: both(unmask.Replace(d.byKey(surveySQL))),

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"encoding/binary"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -45,11 +46,43 @@ func encode(n int, at func(i int) jsonClaim) mssqldb.NVarCharMax {
 }
 
 // fitsJSON reports whether the server would read a claim correctly from JSON. Babelfish does not decode escape
-// sequences, so a claim that needs one has to be sent on its own.
+// sequences, so a claim that needs one has to be sent on its own. Quotes and backslashes in the metadata need none,
+// because they are masked. The record of every job has some.
 func (p *pool) fitsJSON(c store.Claim) bool {
 	decodes := p.variant().decodesJSON
-	unfit := func(r rune) bool { return r == 0 || !decodes && (r < ' ' || r == '"' || r == '\\') }
-	return !slices.ContainsFunc([]string{c.Name, c.Owner, c.Line, c.Metadata, c.Predecessor}, func(s string) bool { return strings.ContainsFunc(s, unfit) })
+	fits := func(s, special string) bool {
+		return !strings.ContainsFunc(s, func(r rune) bool { return r == 0 || !decodes && (r < ' ' || strings.ContainsRune(special, r)) })
+	}
+	const escaped = `"\`
+	return fits(c.Name, escaped) && fits(c.Owner, escaped) && fits(c.Line, escaped) && fits(c.Predecessor, escaped) &&
+		fits(c.Metadata, maskedQuote+maskedBackslash)
+}
+
+// Babelfish does not decode escape sequences in JSON. So quotes and backslashes are sent as two control characters,
+// which JSON does not escape and which no name can contain.
+const maskedQuote, maskedBackslash = "\u0091", "\u0092"
+
+var mask = strings.NewReplacer(`"`, maskedQuote, `\`, maskedBackslash)
+
+// unmaskSQL returns an expression that undoes mask for a column of the given length.
+func unmaskSQL(column string, length int) string {
+	return fmt.Sprintf(`CAST(REPLACE(REPLACE(%s, NCHAR(145), N'"'), NCHAR(146), N'\') AS NVARCHAR(%d))`, column, length)
+}
+
+// maskMetadata returns the metadata of a claim as a batched grant sends it to this server.
+func (d variant) maskMetadata(metadata string) string {
+	if d.decodesJSON {
+		return metadata
+	}
+	return mask.Replace(metadata)
+}
+
+// unmaskMetadata makes a batched grant undo [variant.maskMetadata].
+func (d variant) unmaskMetadata(sql string) string {
+	if d.decodesJSON {
+		return sql
+	}
+	return strings.ReplaceAll(sql, "c.m", unmaskSQL("c.m", 1024))
 }
 
 // resultRow is one row of a response. It consists of a code whose meaning depends on the statement, the server's time,
