@@ -47,8 +47,11 @@ type Config struct {
 // to create anything.
 //
 // If ctx has a deadline, Open waits until then for a database that is unavailable, for example because it is still
-// starting or resuming from a pause. Without a deadline, Open makes one attempt. A wrong password is reported
-// immediately in both cases. Once Open has returned, ctx has no effect on the client.
+// starting or resuming from a pause. It logs one warning when it begins to wait. Without a deadline, Open makes one
+// attempt. Once Open has returned, ctx has no effect on the client.
+//
+// A wrong password is reported immediately, unless Open has had to wait for the server. A server that is starting may
+// refuse the right password, so Open then tries it twice more within 25 seconds.
 //
 // The error matches [mutex.ErrInvalid] if the address or cfg is wrong, [mutex.ErrMisconfigured] if the server rejects
 // the credentials or the table, and [mutex.ErrUnavailable] if the server cannot be reached. It never contains a
@@ -65,6 +68,9 @@ func open(ctx context.Context, address string, cfg Config) (*mutex.Client, error
 	settings := stores.Config{Schema: cfg.Schema, Table: cfg.Table, Replicas: cfg.Replicas, MaxConns: cfg.MaxConns}
 	if err := secret.Resolve(&settings.Password, &cfg.PasswordFile); err != nil {
 		return nil, err
+	}
+	if logger := cfg.Mutex.Logger; logger != nil {
+		ctx = startup.WithNotice(ctx, func(err error) { logger.Warn("waiting for the database", "error", err) })
 	}
 	var st stores.Store
 	err := startup.Retry(ctx, func(context.Context) (err error) { // another program may have locked an SQLite file

@@ -3,7 +3,9 @@ package leasehold_test
 import (
 	"context"
 	"database/sql"
+	"log/slog"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -91,10 +93,12 @@ func TestOpenWaitsForAServerUntilItsDeadline(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	locks, err := leasehold.Open(ctx, sim.DSN(), leasehold.Config{})
+	var log strings.Builder
+	locks, err := leasehold.Open(ctx, sim.DSN(), leasehold.Config{Mutex: mutex.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}})
 	require.NoError(t, err)
 	require.NoError(t, locks.Close(ctx))
 	require.Equal(t, 4, down.Count())
+	require.Equal(t, 1, strings.Count(log.String(), "waiting for the database"), log.String())
 }
 
 func TestOpenWaitsForALockedFileUntilItsDeadline(t *testing.T) {

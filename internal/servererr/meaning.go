@@ -92,6 +92,8 @@ func (m Meaning) Classify(ctx context.Context, f Failure) error {
 	remedy := strings.ReplaceAll(m.Remedy, "{table}", f.Table)
 	switch {
 	case m.Kind == Outage, m.Kind == Contention:
+	case m.Kind == Refusal && !f.MayBeOutage:
+		return &store.MisconfiguredError{Remedy: remedy, Err: refusalError{f.Err}}
 	case m.Kind == Configuration, !f.MayBeOutage:
 		return &store.MisconfiguredError{Remedy: remedy, Err: f.Err}
 	case m.Kind == Refusal:
@@ -105,6 +107,14 @@ func (m Meaning) Classify(ctx context.Context, f Failure) error {
 	}
 	return unavailable
 }
+
+// refusalError marks the cause of a [store.MisconfiguredError] as a [Refusal].
+type refusalError struct{ error }
+
+func (e refusalError) Unwrap() error { return e.error }
+
+// IsRefusal reports whether err is a [Refusal] that counts as a configuration error.
+func IsRefusal(err error) bool { return errors.As(err, new(refusalError)) }
 
 // AdviceError adds a remedy to the cause of a [store.UnavailableError], for outages that may not end by themselves.
 type AdviceError struct {

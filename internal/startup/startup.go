@@ -11,24 +11,50 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/backoff"
+	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 )
+
+// refusalPauses lists the pauses before further attempts at a refused login. There are only two, because the password may
+// really be wrong, and a server may lock the account after a few failures.
+var refusalPauses = []time.Duration{5 * time.Second, 20 * time.Second}
+
+type noticeKey struct{}
+
+// WithNotice returns a context with which [Retry] calls waiting when it begins to wait, and passes it the cause.
+func WithNotice(ctx context.Context, waiting func(error)) context.Context {
+	return context.WithValue(ctx, noticeKey{}, waiting)
+}
 
 // Retry calls attempt until it returns anything other than [store.ErrUnavailable], or until ctx is done. If ctx has no
 // deadline, Retry makes a single attempt, so that a program with a mistyped host name does not hang forever.
 //
-// When Retry gives up, its error matches both [store.ErrUnavailable] and the error of ctx.
+// A server that is starting may refuse the right password, as SQL Server does in a container. So Retry repeats a refused
+// login twice, but only if it has seen the server unavailable before.
+//
+// When Retry gives up on an unavailable server, its error matches both [store.ErrUnavailable] and the error of ctx.
 func Retry(ctx context.Context, attempt func(context.Context) error) error {
-	if _, limited := ctx.Deadline(); !limited {
+	deadline, limited := ctx.Deadline()
+	if !limited {
 		return attempt(ctx)
 	}
-	began := time.Now()
+	began, pauses := time.Now(), refusalPauses
 	var last *store.UnavailableError
 	for failures := 0; ; failures++ {
 		err := attempt(ctx)
+		if last != nil && len(pauses) > 0 && servererr.IsRefusal(err) {
+			if !backoff.Sleep(ctx, min(pauses[0], time.Until(deadline)*3/4)) { // the attempt needs some time too
+				return err
+			}
+			pauses = pauses[1:]
+			continue
+		}
 		unavailable, ok := errors.AsType[*store.UnavailableError](err)
 		if !ok {
 			return err
+		}
+		if waiting, ok := ctx.Value(noticeKey{}).(func(error)); ok && last == nil && ctx.Err() == nil {
+			waiting(err)
 		}
 		// An attempt that the deadline interrupted only says "deadline exceeded". The attempt before it knows the
 		// cause, such as "connection refused".

@@ -1,6 +1,7 @@
 package mssql
 
 import (
+	"regexp"
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/servererr"
@@ -112,17 +113,23 @@ var handshakeMeanings = [...]struct {
 	{"AADSTS", entraFailed},
 }
 
+// noResponseFromEntra matches the errors of package azidentity for a request that got no response, a server error or a
+// request to slow down. Those errors keep only the text of their cause. The endpoint of a managed identity, which has no
+// TLS, counts only if that identity was asked for, because the default credential probes it on any machine.
+var noResponseFromEntra = regexp.MustCompile(`(?s)Credential.*((Get|Post) "https://|RESPONSE (5\d\d|429))|^ManagedIdentityCredential.*(Get|Post) "http://`)
+
 var (
 	kerberosFailed = servererr.Refused("the domain controller may be down", "the login with Kerberos has failed: check the parameters "+
 		"krb5-configfile, krb5-realm and ServerSPN, and the keytab or the ticket")
 	entraFailed = servererr.Refused("Microsoft Entra may be down", "Microsoft Entra has given no token: check the identity and its secret")
+	entraDown   = servererr.TransientOr("Microsoft Entra ID may be down", "check that this machine can reach it, and any proxy in between")
 	// SQL Server 2016 signs its self-signed certificate with SHA-1. It closes the connection if the client does not
 	// offer SHA-1, and Go does not.
 	handshakeCut = servererr.Meaning{Remedy: "if the server always hangs up at this point, its certificate is probably signed with SHA-1, like " +
 		"the one that SQL Server 2016 makes for itself: give the server a new certificate, or run this program with GODEBUG=tlssha1=1"}
 	handshakeFailed = refused("the server was reached, but the connection failed: check its certificate " +
-		"(parameters certificate, hostNameInCertificate, TrustServerCertificate), the encryption that both sides ask for (encrypt), " +
-		"and that this is the port of a SQL Server")
+		"(parameters certificate, hostNameInCertificate, TrustServerCertificate; unlike ADO.NET, the driver checks it even with " +
+		"Encrypt=False), the encryption that both sides ask for (encrypt), and that this is the port of a SQL Server")
 )
 
 const (

@@ -29,6 +29,9 @@ func meaningOf(err error) servererr.Meaning {
 		}
 		return servererr.Meaning{}
 	}
+	if noResponseFromEntra.MatchString(err.Error()) {
+		return entraDown
+	}
 	for _, row := range handshakeMeanings {
 		if strings.Contains(err.Error(), row.text) {
 			return row.Meaning

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
+	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
@@ -69,4 +70,33 @@ func TestDistrust(t *testing.T) {
 		assert.Zero(t, p.Stats().OpenConnections)
 		require.NoError(t, ask(t.Context()))
 	})
+}
+
+func TestEnsureSchemaRepeatsARefusedLoginOnlyAfterAnOutage(t *testing.T) {
+	for name, test := range map[string]struct {
+		down, refuses time.Duration
+		refusals      int
+		want          error
+	}{
+		"a container starts":                   {5 * time.Second, 25 * time.Second, 2, nil},
+		"a wrong password after an outage":     {5 * time.Second, time.Hour, 3, store.ErrMisconfigured},
+		"a wrong password on a running server": {0, time.Hour, 1, store.ErrMisconfigured},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			sim := simtest.Run(t, mssqlsim.Options{Wire: tds.Options{Network: &Network}})
+			if test.down > 0 {
+				sim.Wire.Refuse()
+				time.AfterFunc(test.down, sim.Wire.Listen)
+			}
+			refusal := sim.Wire.Inject(tds.Fault{Place: tds.AtLogin, Effect: tds.Fail(tds.Message{Number: 18456, Class: 14, Text: "Login failed."})})
+			defer time.AfterFunc(test.refuses, refusal.Off).Stop()
+			s, err := OpenSim(sim.DSN(), Config{})
+			require.NoError(t, err)
+			defer s.Close()
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+			defer cancel()
+			require.ErrorIs(t, s.EnsureSchema(ctx), test.want)
+			assert.Equal(t, test.refusals, refusal.Count())
+		})
+	}
 }

@@ -28,12 +28,14 @@ func (s *Settings) awaitServer(ctx context.Context, st Store) error {
 	if s.Wait <= 0 {
 		return nil
 	}
-	return s.retry(ctx, func(ctx context.Context) error {
+	err := s.retry(ctx, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, limits.MaxCall) // a new connection may reach a server that this one does not
 		defer cancel()
-		if _, err := st.Get(ctx, anyName); errors.Is(err, store.ErrUnavailable) {
-			return err
-		}
-		return nil
+		_, err := st.Get(ctx, anyName)
+		return err
 	})
+	if errors.Is(err, store.ErrUnavailable) {
+		return err
+	}
+	return nil
 }
