@@ -11,8 +11,11 @@ import (
 
 // Diagnoser is implemented by stores that can check their setup.
 type Diagnoser interface {
-	// Diagnose checks what locks depend on, such as the connection, permissions, settings and latency. It changes
-	// nothing, and returns one Finding per check. If the database cannot be reached, the first Finding says why.
+	// Diagnose checks what locks depend on, such as the connection, permissions, settings and latency. It returns
+	// one Finding per check. If the database cannot be reached, the first Finding says why.
+	//
+	// Diagnose changes none of the application's locks, but it may take short-lived locks with names of its own. The SQL
+	// stores of this module do that, and have a method DiagnoseReadOnly that does not.
 	Diagnose(ctx context.Context) []Finding
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/job"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/measure"
+	"github.com/aaravsoft/leasehold/internal/stores"
 	"github.com/aaravsoft/leasehold/mutex/tune"
 )
 
@@ -107,7 +108,22 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 	if f.svg != "" && err == nil {
 		err = output(report.WriteSVG(f.svg))
 	}
+	a.adviseOnFailovers(ctx, st)
 	return cmp.Or(err, contradiction)
+}
+
+// adviseOnFailovers repeats doctor's advice about the failovers of SQL Server and Azure SQL, which no measurement shows.
+func (a *app) adviseOnFailovers(ctx context.Context, st address.Store) {
+	if a.address.IsFile() || a.address.Server() != stores.SQLServer {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	defer cancel()
+	for _, f := range st.DiagnoseReadOnly(ctx) {
+		if f.Remedy != "" && (f.Check == "failover" || f.Check == "replicas") {
+			a.notices.Tell("%s: %s; %s", f.Check, f.Found, f.Remedy)
+		}
+	}
 }
 
 // runTTL returns a --ttl with which the run subcommand meets the goals, or zero if there is none. It differs from the

@@ -15,29 +15,36 @@ import (
 )
 
 func (a *app) newDoctor() *cobra.Command {
-	var asJSON bool
+	var asJSON, readOnly bool
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check the database, and explain how to fix any problems",
 		Long: `Check everything that locks depend on: the connection, encryption, permissions,
-the table, server settings, latency, and any replicas. Each line that needs
-attention says what to do. doctor changes nothing.
+the table, server settings, free connections, latency, and any replicas. Each
+line that needs attention says what to do.
+
+Then try everything that locks need, from a grant to a fenced transaction, and
+check the results. This uses scratch names that begin with leasehold-doctor/, so
+it does not affect your locks. Their rows are removed, or expire after about 30
+seconds if doctor is killed. doctor writes nothing if it has found a problem,
+such as a split brain, or if the server could be a replica.
 
 The exit code is 0 if locks work, and 78 if there is a problem.`,
 		Example: `  leasehold doctor --store 'sqlserver://app@db.example.com?database=app'
   leasehold doctor --json | jq -r 'select(.state != "ok") | .remedy'`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.doctor(cmd.Context(), asJSON) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.doctor(cmd.Context(), asJSON, readOnly) },
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per line")
+	cmd.Flags().BoolVar(&readOnly, "read-only", false, "skip the checks that write scratch rows")
 	return cmd
 }
 
 // doctorTimeout is the timeout for all checks together.
-const doctorTimeout = time.Minute
+const doctorTimeout = 2 * time.Minute
 
-func (a *app) doctor(ctx context.Context, asJSON bool) error {
-	findings, err := a.examine(ctx)
+func (a *app) doctor(ctx context.Context, asJSON, readOnly bool) error {
+	findings, err := a.examine(ctx, readOnly)
 	if err != nil {
 		return err
 	}
@@ -54,7 +61,7 @@ func (a *app) doctor(ctx context.Context, asJSON bool) error {
 
 // examine checks the store. If the store cannot be opened, that is a finding too. Only a mistake in the CLI's own flags
 // or variables is returned as an error.
-func (a *app) examine(ctx context.Context) ([]store.Finding, error) {
+func (a *app) examine(ctx context.Context, readOnly bool) ([]store.Finding, error) {
 	st, err := a.address.Open(ctx, address.Existing) // a.open would print the warnings, which doctor lists as findings
 	if errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrMisconfigured) {
 		return []store.Finding{store.FailedCheck("store", err)}, nil
@@ -65,7 +72,11 @@ func (a *app) examine(ctx context.Context) ([]store.Finding, error) {
 	defer st.Close()
 	ctx, cancel := context.WithTimeout(ctx, doctorTimeout)
 	defer cancel()
-	findings := st.Diagnose(ctx)
+	diagnose := st.Diagnose
+	if readOnly {
+		diagnose = st.DiagnoseReadOnly
+	}
+	findings := diagnose(ctx)
 	for i, f := range findings {
 		if hint := a.address.LoginHint(); f.Problem && hint != "" && strings.Contains(f.Remedy, "password") {
 			findings[i].Remedy += "; " + hint

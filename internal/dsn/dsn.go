@@ -31,6 +31,7 @@ type Dialect struct {
 	schemes  []string
 	prefix   string          // an optional prefix of the scheme, such as "jdbc:"
 	keys     []string        // the parameters that the driver reads
+	harmless []string        // parameters that need no warning although the driver ignores them, normalized by fold
 	spelling map[role]string // how to write each kind of setting for this driver
 
 	userKey, hostKey string   // the parameters that can override the user and the host of a URL

@@ -54,6 +54,13 @@ var SQLServer = &Dialect{
 		"authenticator", "krb5-configfile", "krb5-keytabfile", "krb5-credcachefile", "krb5-realm", "krb5-dnslookupkdc",
 		"krb5-udppreferencelimit",
 	},
+	// These tune the client and the pool of ADO.NET.
+	harmless: []string{
+		"persistsecurityinfo", "multipleactiveresultsets", "pooling", "minpoolsize", "maxpoolsize", "poolblockingperiod",
+		"connectionlifetime", "loadbalancetimeout", "connectionreset", "connectretrycount", "connectretryinterval", "commandtimeout",
+		"enlist", "transactionbinding", "typesystemversion", "asynchronousprocessing", "transparentnetworkipresolution",
+		"integratedsecurity", "trustedconnection", // the store examines these two itself
+	},
 	spelling: map[role]string{
 		database: "database=NAME", host: "the server as HOST", port: "HOST:PORT", instance: "HOST/INSTANCE", encryption: "encrypt=true",
 		certificate: "encrypt=true and certificate=FILE", user: "user id=NAME", password: "password=…",
@@ -193,6 +200,9 @@ func oneTypoApart(a, b string) bool {
 	}
 	return len(a) <= 1 && len(b) <= 1 || len(a) == 2 && b == a[1:]+a[:1]
 }
+
+// Reads reports whether the driver reads a parameter of exactly this name.
+func (d *Dialect) Reads(key string) bool { return slices.Contains(d.keys, key) }
 
 // ownKey returns the driver's spelling of a key, or "" if the driver has no such parameter.
 func (d *Dialect) ownKey(key string) string {

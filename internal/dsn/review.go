@@ -38,7 +38,7 @@ func (d *Dialect) Review(address string, params []Param, to Destination) (warnin
 				p = Param{"search_path", set[1]}
 			}
 		}
-		if slices.Contains(d.keys, p.Key) {
+		if d.Reads(p.Key) || slices.Contains(d.harmless, fold(p.Key)) {
 			continue
 		}
 		name, r := d.name(address, p.Key), roleOf(p.Key)

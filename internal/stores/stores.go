@@ -53,6 +53,7 @@ type Store interface {
 	store.Inspector
 	store.Diagnoser
 	store.Adviser
+	DiagnoseReadOnly(ctx context.Context) []store.Finding
 	Close() error
 }
 
@@ -115,14 +116,22 @@ func Open(address string, cfg Config) (Store, error) {
 	case k != nil && !k.isNative(address):
 		return k.openURL(address, cfg)
 	}
-	for _, k := range kinds {
-		if k.isNative(address) {
-			return k.open(address, cfg)
-		}
+	if k := nativeKind(address); k != nil {
+		return k.open(address, cfg)
 	}
 	// An unrecognized string must never be treated as a file name, because each machine would then have locks of its
 	// own.
 	return nil, fmt.Errorf("%w address (not shown, it may hold a password): %s; it must be %s", store.ErrInvalid, dsn.WhyNoURL(address), Forms())
+}
+
+// nativeKind returns the kind of database whose driver has the format of this string as its own, or nil.
+func nativeKind(address string) *Kind {
+	for _, k := range kinds {
+		if k.isNative(address) {
+			return k
+		}
+	}
+	return nil
 }
 
 func (k *Kind) isNative(address string) bool {

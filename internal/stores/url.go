@@ -3,6 +3,7 @@ package stores
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/aaravsoft/leasehold/internal/dsn"
@@ -34,19 +35,29 @@ func (k *Kind) openURL(address string, cfg Config) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	replicas := make([]string, len(cfg.Replicas))
-	for i, address := range cfg.Replicas {
+	if cfg.Replicas, err = k.CompleteReplicas(primary, cfg.Replicas); err != nil {
+		return nil, err
+	}
+	if cfg.ReadOnly && k.toRead != nil {
+		primary = k.toRead(primary)
+	}
+	return k.open(primary.String(), cfg)
+}
+
+// CompleteReplicas fills in what the URLs of replicas omit. A string in the format of ADO.NET or ODBC stays as it is.
+func (k *Kind) CompleteReplicas(primary dsn.URL, addresses []string) ([]string, error) {
+	replicas := slices.Clone(addresses)
+	for i, address := range addresses {
+		if k == SQLServer && AsURL(address) != address {
+			continue
+		}
 		u, err := k.replicaOf(primary, address)
 		if err != nil {
 			return nil, fmt.Errorf("replica %d: %w", i+1, err)
 		}
 		replicas[i] = u.String()
 	}
-	cfg.Replicas = replicas
-	if cfg.ReadOnly && k.toRead != nil {
-		primary = k.toRead(primary)
-	}
-	return k.open(primary.String(), cfg)
+	return replicas, nil
 }
 
 // replicaOf parses the URL of a replica, and fills in what it omits from the URL of the primary.

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,6 +50,10 @@ func parseAddress(text string, cfg Config) (*address, error) {
 		return nil, dialect.Refuse("%s", problem)
 	}
 	a.config, err = msdsn.Parse(a.text)
+	if port := a.config.Parameters[msdsn.Port]; err != nil && !isURL && port != strings.TrimSpace(port) {
+		a.text = withParameter(a.text, msdsn.Port, strings.TrimSpace(port)) // ADO.NET accepts "Server=host, 1433"
+		a.config, err = msdsn.Parse(a.text)
+	}
 	var params []dsn.Param // the driver returns the parameters even if it also returns an error
 	for _, key := range slices.Sorted(maps.Keys(a.config.Parameters)) {
 		params = append(params, dsn.Param{Key: key, Value: a.config.Parameters[key]})
@@ -68,6 +73,7 @@ func parseAddress(text string, cfg Config) (*address, error) {
 	}
 	a.warnings.Add(warnings...)
 	a.warnOfUnusedValues(isURL)
+	a.warnOfDifferences(params, isURL)
 	return a, a.checkConnector()
 }
 
@@ -137,6 +143,34 @@ func (a *address) warnOfUnusedValues(isURL bool) {
 	}
 	if intent := c.Parameters[msdsn.ApplicationIntent]; intent != "" && !c.ReadOnlyIntent && !strings.EqualFold(intent, "ReadWrite") {
 		a.warnings.Add(dsn.Warning(`the parameter "applicationintent" is not used`, "its values are ReadOnly and ReadWrite"))
+	}
+}
+
+// warnOfDifferences adds a warning for each parameter that means something else to the driver than to ADO.NET.
+func (a *address) warnOfDifferences(params []dsn.Param, isURL bool) {
+	c := a.config
+	for _, p := range params {
+		if !isURL && dialect.Reads(p.Key) && strings.HasPrefix(p.Value, "'") && !strings.Contains(a.text, `"`+p.Value) {
+			a.warnings.Add(dsn.Warning("unlike ADO.NET, the driver keeps single quotes as a part of the parameter "+strconv.Quote(p.Key),
+				"put the value in double quotes"))
+		}
+	}
+	integrated := cmp.Or(c.Parameters["integrated security"], c.Parameters["integratedsecurity"], c.Parameters["trusted_connection"])
+	usesAccount := runtime.GOOS == "windows" && c.User == "" || c.Parameters["authenticator"] != ""
+	if slices.Contains([]string{"true", "yes", "sspi"}, strings.ToLower(integrated)) && !usesAccount {
+		a.warnings.Add(dsn.Warning("unlike ADO.NET, the driver ignores Integrated Security and Trusted_Connection",
+			"on Windows, name no user; elsewhere, write authenticator=krb5, or give a user and a password"))
+	}
+	if c.FailOverPartner == "" {
+		return
+	}
+	if _, notIP := netip.ParseAddr(c.FailOverPartner); notIP != nil && strings.ContainsAny(c.FailOverPartner, `:,\`) {
+		a.warnings.Add(dsn.Warning("unlike ADO.NET, the driver takes all of Failover Partner for the name of a host, so it never reaches the partner",
+			"write failoverpartner=HOST and failoverport=PORT"))
+	}
+	if c.TLSConfig != nil && !c.TLSConfig.InsecureSkipVerify && !c.HostInCertificateProvided {
+		a.warnings.Add(dsn.Warning("unlike ADO.NET, the driver checks the failover partner's certificate against the name of the first server",
+			"give both certificates a common host name, and write it as hostNameInCertificate"))
 	}
 }
 

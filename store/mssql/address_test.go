@@ -34,6 +34,20 @@ var addresses = []struct{ text, to, says string }{
 	{"server=.;database=orders", "@localhost/orders", ""},
 	{"odbc:server=db;database=orders;password={S3cret;x}", "@db/orders", ""},
 
+	// Strings for ADO.NET.
+	{"Server=db;Persist Security Info=False;Password=S3cret;MultipleActiveResultSets=True;Max Pool Size=9;Enlist=false", "@db/", ""},
+	{"Server=db, 1433;Integrated Security=False", "@db:1433/", ""},
+	{"Server=db;User ID=app;Trusted_Connection=True", "app@db/", "ignores Integrated Security"},
+	{"Server=db;Password='S3cret'", "@db/", `single quotes as a part of the parameter "password"`},
+	{"Server=db;Password='a;S3cret'", "@db/", "single quotes"},
+	{`Server=db;Password="'S3cret'"`, "@db/", ""},
+	{"Server=db;Password=S3cret's", "@db/", ""},
+	{"Server=db;Failover Partner=other", "@db/", ""},
+	{"Server=db;Failover Partner=other,1433", "@db/", "failoverport=PORT"},
+	{`Server=db;Failover Partner=other\SQL`, "@db/", "failoverport=PORT"},
+	{"Server=db;Failover Partner=other;Encrypt=True", "@db/ encrypted", "hostNameInCertificate"},
+	{"Server=db;Failover Partner=other;Encrypt=True;HostNameInCertificate=both", "@db/ encrypted", ""},
+
 	// Parts without an effect.
 	{"sqlserver://db:1433/orders?database=orders", "@db:1433/orders", "the path is not used"},
 	{"sqlserver://db?database=orders&databaseName=orders", "@db/orders", `"databasename" is not used`},
@@ -56,7 +70,6 @@ var addresses = []struct{ text, to, says string }{
 	{"sqlserver://db?password=a&S3cret=b", "@db/", "after the password"},
 	{"Server=db;Password=a;S3cret", "@db/", "after the password"},
 	{"Server=db;Password=S3cret;Database=orders;Color=red", "@db/orders", `"color"`},
-	{"Server=db;Password=S3cret;MultipleActiveResultSets=True", "@db/", `"multipleactiveresultsets"`},
 	{"Driver={ODBC Driver 18 for SQL Server};Server=db;Database=orders", "@db/orders", `"driver"`},
 
 	// The driver would go elsewhere.

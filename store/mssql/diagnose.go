@@ -30,14 +30,31 @@ SELECT CAST(SERVERPROPERTY('ServerName') AS NVARCHAR(256)), CAST(SERVERPROPERTY(
 	groupSQL = settingsSQL + `DECLARE @any NVARCHAR(1) = @p1;
 SELECT 1 FROM sys.databases WHERE name = DB_NAME() AND replica_id IS NOT NULL AND CAST(SERVERPROPERTY('EngineEdition') AS NVARCHAR(10)) IN (N'2', N'3');`
 
+	// azureSQL returns a row on Azure SQL Database and on Azure SQL Managed Instance.
+	azureSQL = settingsSQL + `DECLARE @any NVARCHAR(1) = @p1;
+SELECT 1 WHERE CAST(SERVERPROPERTY('EngineEdition') AS NVARCHAR(10)) IN (N'5', N'8');`
+
+	// sessionsSQL lists the sessions that this login may see. Without VIEW SERVER STATE, that is only its own.
+	sessionsSQL = settingsSQL + `DECLARE @any NVARCHAR(1) = @p1;
+SELECT @@MAX_CONNECTIONS, CASE WHEN session_id = @@SPID THEN 1 ELSE 0 END, is_user_process, program_name FROM sys.dm_exec_sessions;`
+
 	permissionsSQL = settingsSQL + `SELECT HAS_PERMS_BY_NAME(@p1, 'OBJECT', 'SELECT'), HAS_PERMS_BY_NAME(@p1, 'OBJECT', 'INSERT'),
 	HAS_PERMS_BY_NAME(@p1, 'OBJECT', 'UPDATE'), HAS_PERMS_BY_NAME(@p1, 'OBJECT', 'DELETE');`
 )
 
-// Diagnose implements [store.Diagnoser]. It checks the connection and its encryption, the table, the login's
-// permissions, the settings of the database and the latency. It also checks each replica in [Config] and its clock. It
-// needs no more permissions than locks do.
-func (s *Store) Diagnose(ctx context.Context) []store.Finding { return s.server.Diagnose(ctx, s) }
+// Diagnose implements [store.Diagnoser]. After the checks of [Store.DiagnoseReadOnly], it tries everything that locks
+// need, with scratch names whose rows expire within about 30 seconds. It writes nothing if an earlier check has found a
+// problem.
+func (s *Store) Diagnose(ctx context.Context) []store.Finding {
+	return s.server.Diagnose(ctx, s, server.Checks{Topology: s.diagnoseTopology, Trial: s.tryLocks})
+}
+
+// DiagnoseReadOnly checks the connection, encryption, the table, the permissions, the settings of the server, its free
+// connections, the latency, and each replica of [Config] with its clock. It changes nothing, and needs only the
+// permissions that locks need.
+func (s *Store) DiagnoseReadOnly(ctx context.Context) []store.Finding {
+	return s.server.Diagnose(ctx, s, server.Checks{Topology: s.diagnoseTopology})
+}
 
 // Describe implements [server.Node].
 func (p *pool) Describe(ctx context.Context) (n server.Description, err error) {
@@ -142,7 +159,70 @@ func (s *Store) diagnoseSettings(ctx context.Context) []store.Finding {
 	if strings.EqualFold(set.snapshot.String, "ON") {
 		isolation.Found += "; snapshot isolation is allowed"
 	}
-	return []store.Finding{level, durability, isolation, s.collation(ctx, set)}
+	azure := s.onAzure(ctx)
+	list := []store.Finding{level, durability, isolation, s.collation(ctx, set), s.diagnoseConnections(ctx, azure)}
+	if azure {
+		list = append(list, store.Finding{Check: "failover",
+			Found:  "Azure's routine maintenance can stop the database for 30s, which ends every lock with the default TTL of 30s",
+			Remedy: "give locks a TTL of 90s to outlast it; leasehold bench --outage 30s recommends all settings"})
+	}
+	return list
+}
+
+func (s *Store) onAzure(ctx context.Context) (azure bool) {
+	_ = s.look(ctx, azureSQL, sqlpool.Into(&azure)) // after an error, only advice is missing
+	return azure
+}
+
+// diagnoseTopology implements [server.Checks.Topology]. An ordinary login sees neither the commit mode of an availability
+// group, nor whether a database in Azure belongs to a failover group.
+func (s *Store) diagnoseTopology(ctx context.Context) []store.Finding {
+	const nameAll = "name all nodes with Config.Replicas or --replica"
+	switch how := s.replicated(ctx); {
+	case how != "":
+		return []store.Finding{
+			{Check: "topology", Found: "an availability group whose commit mode is not checked: a failover to a synchronized secondary loses no lock"},
+			{Check: "replicas", Found: "none are named, and " + how, Remedy: "only if a failover may be forced, as to an asynchronous secondary, " + nameAll},
+		}
+	case s.onAzure(ctx):
+		return []store.Finding{
+			{Check: "topology", Found: "Azure SQL: a failover within the region loses no lock"},
+			{Check: "replicas", Found: "none are named, so a forced failover to another region could let two processes hold a lock",
+				Remedy: "only if the database is in a failover group or is geo-replicated, " + nameAll},
+		}
+	}
+	return nil
+}
+
+func (s *Store) diagnoseConnections(ctx context.Context, azure bool) store.Finding {
+	c := server.Connections{Setting: "@@MAX_CONNECTIONS"}
+	byProgram, own, seesOthers := map[string]int{}, "", false
+	err := s.look(ctx, sessionsSQL, func(rows *sql.Rows) error {
+		var this bool
+		var ofUser sql.NullBool
+		var program sql.NullString
+		err := rows.Scan(&c.Limit, &this, &ofUser, &program)
+		if this {
+			own = program.String
+		} else {
+			seesOthers = true
+		}
+		if ofUser.Bool || !ofUser.Valid {
+			c.Used++
+			byProgram[program.String]++
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		return server.UncountedConnections(err.Error())
+	case !seesOthers:
+		return server.UncountedConnections("this login sees no other session; that needs VIEW SERVER STATE, or VIEW DATABASE STATE on Azure SQL")
+	case azure:
+		c.Limit = 0 // it depends on the service tier
+	}
+	c.Own, c.Counted = byProgram[own], fmt.Sprintf("those with the application name %q", own)
+	return c.Finding()
 }
 
 // collation reports which names count as the same lock. That depends on the collation of the column, or on that of the

@@ -21,7 +21,7 @@ import (
 func findings(t *testing.T, s *mssql.Store) map[string]store.Finding {
 	t.Helper()
 	byCheck := map[string]store.Finding{}
-	for _, f := range s.Diagnose(t.Context()) {
+	for _, f := range s.DiagnoseReadOnly(t.Context()) {
 		assert.NotContains(t, byCheck, f.Check)
 		assert.NotEmpty(t, f.Found)
 		assert.False(t, f.Problem && f.Remedy == "", "%+v", f)
@@ -38,7 +38,7 @@ func TestDiagnoseChecksTheConnection(t *testing.T) {
 		s := ready(t, sim)
 		before := sim.Node.Work().Commits
 		found := findings(t, s)
-		assert.Equal(t, before, sim.Node.Work().Commits, "Diagnose must not change the database")
+		assert.Equal(t, before, sim.Node.Work().Commits, "DiagnoseReadOnly must not change the database")
 		for _, check := range []string{"connection", "encryption", "table", "permissions", "compatibility level", "delayed durability", "isolation", "collation", "round trip", "replicas"} {
 			assert.Contains(t, found, check)
 			assert.False(t, found[check].Problem, "%+v", found[check])
@@ -139,6 +139,9 @@ func TestDiagnoseChecksTheTable(t *testing.T) {
 		s, err := mssql.OpenSim(sim.DSNFor("app", "S3cret!"), mssql.Config{})
 		require.NoError(t, err)
 		defer s.Close()
+		assert.Contains(t, findings(t, s)["connections"].Found, "VIEW SERVER STATE")
+		assert.Contains(t, findings(t, open(t, sim))["connections"].Found, "of 32767 are free")
+		assert.Contains(t, fmt.Sprint(s.Diagnose(t.Context())), "not tried, because of the problems")
 		f := findings(t, s)["permissions"]
 		assert.True(t, f.Problem)
 		assert.Equal(t, "this login lacks INSERT, DELETE on [lease].[Leases]", f.Found)
@@ -177,7 +180,7 @@ func TestDiagnoseChecksTheReplicas(t *testing.T) {
 		t.Parallel()
 		g, s := confirming(t)
 		find := func(s *mssql.Store) (list []store.Finding) {
-			for _, f := range s.Diagnose(t.Context()) {
+			for _, f := range s.DiagnoseReadOnly(t.Context()) {
 				if f.Check == "replicas" || len(f.Check) > len("replica ") && f.Check[:len("replica ")] == "replica " {
 					list = append(list, f)
 				}
@@ -215,6 +218,7 @@ func TestDiagnoseWarnsOfAGroupWithoutReplicas(t *testing.T) {
 		st, err := mssql.OpenSim(g.DSN(), mssql.Config{})
 		require.NoError(t, err)
 		defer st.Close()
+		assert.NotContains(t, findings(t, st)["topology"].Found, "two processes", "the commit mode is unknown")
 		f := findings(t, st)["replicas"]
 		assert.Contains(t, f.Found, "availability group")
 		assert.Contains(t, f.Remedy, "--replica")

@@ -20,6 +20,8 @@ type pool struct {
 
 	batches atomic.Pointer[batches] // nil until the collation of the names is known
 	stale   atomic.Bool             // the collation has changed and must be read again
+
+	rejectedHint atomic.Pointer[error] // the latest error about a hint, for Diagnose
 }
 
 // newPool returns a pool with its own connections.
@@ -52,6 +54,9 @@ func (p *pool) engine() sqlpool.Engine {
 			// finds no plan.
 			if reported := all(err); reported.has(collations) || reported.has(hints) {
 				p.stale.Store(true)
+			}
+			if all(err).has(hints) {
+				p.rejectedHint.Store(&err)
 			}
 		},
 	}

@@ -104,6 +104,8 @@ func TestRealServer(t *testing.T) {
 		assert.Equal(t, babelfish, mssql.Prepared(t.Context(), s))
 	})
 
+	t.Run("diagnosis, with the permissions of Grants only", r.testDiagnosis)
+
 	t.Run("plans", r.testPlans)
 
 	t.Run("a lost race", func(t *testing.T) {
@@ -122,6 +124,29 @@ type realServer struct {
 	db               *sql.DB
 	dsn              string
 	babelfish, azure bool
+}
+
+func (r realServer) testDiagnosis(t *testing.T) {
+	user := "app " + store.NewOwner("diagnosis")
+	address, drops := login(t, r.db, r.dsn, user, appPassword)
+	cfg := mssql.Config{Schema: "leasehold_test", Table: "Diagnosis" + rand.Text()}
+	table := "leasehold_test." + cfg.Table
+	schema, err := mssql.Schema(cfg)
+	require.NoError(t, err)
+	grants, err := mssql.Grants(cfg, user)
+	require.NoError(t, err)
+	exec(t, r.db, schema)
+	t.Cleanup(func() { remove(t, r.db, append([]string{"DROP TABLE " + table}, drops...)) })
+	exec(t, r.db, grants)
+	s, err := mssql.Open(address, cfg)
+	require.NoError(t, err)
+	defer s.Close()
+	for _, f := range s.Diagnose(t.Context()) {
+		t.Log(f)
+		assert.False(t, f.Problem, "%+v", f)
+	}
+	exec(t, r.db, "ALTER TABLE "+table+" ADD CONSTRAINT refuses_all CHECK (LeaseName = N'')")
+	assert.Contains(t, fmt.Sprint(s.Diagnose(t.Context())), "refuses_all")
 }
 
 // testNeighbors shares the table with other programs, both with and without READ_COMMITTED_SNAPSHOT.

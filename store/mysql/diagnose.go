@@ -14,6 +14,7 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/server"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
+	"github.com/aaravsoft/leasehold/store/internal/trial"
 )
 
 const (
@@ -27,13 +28,32 @@ const (
 	AND Value NOT IN ('0', 'OFF')`
 	threadsSQL = `SELECT IF(command LIKE 'Binlog Dump%', 'Slaves_connected', 'Slave_running'), 1 FROM information_schema.processlist
 	WHERE command LIKE 'Binlog Dump%' OR user = 'system user' AND state LIKE '%relay log%'`
+
+	// followedSQL finds a replica by its GTIDs, even if its threads are stopped or hidden from this user. Each server runs
+	// only one of the two comments.
+	followedSQL = `SELECT 1, 1 FROM DUAL WHERE FALSE
+	/*M! OR @@gtid_slave_pos <> '' AND @@gtid_slave_pos = @@gtid_current_pos AND @@log_bin */
+	/*!80000 OR @@global.gtid_executed <> '' AND LOCATE(@@server_uuid, @@global.gtid_executed) = 0 AND @@global.gtid_mode = 'ON' */`
+
+	// connectionsSQL needs no privilege. The process list does not say which program a connection belongs to.
+	connectionsSQL = `SHOW GLOBAL STATUS LIKE 'Threads_connected';
+	SELECT 'server', @@max_connections UNION ALL SELECT 'user', @@max_user_connections
+	UNION ALL SELECT 'own', COUNT(*) FROM information_schema.processlist
+		WHERE user = (SELECT user FROM information_schema.processlist WHERE id = CONNECTION_ID())`
 )
 
-// Diagnose implements [store.Diagnoser]. It checks the connection, encryption, the tables, the user's permissions, the
-// settings of the server, the time of a round trip, and each replica of [Config] with its clock. It needs only the
-// permissions that locks need.
+// Diagnose implements [store.Diagnoser]. After the checks of [Store.DiagnoseReadOnly], it tries everything that locks
+// need, with scratch names whose rows expire within about 30 seconds. It writes nothing if an earlier check has found a
+// problem, or if the server could be a replica.
 func (s *Store) Diagnose(ctx context.Context) []store.Finding {
-	return s.server.Diagnose(ctx, diagnosed{s})
+	return s.server.Diagnose(ctx, diagnosed{s}, server.Checks{Role: s.diagnoseRole, Trial: trial.Target{Store: s, InTx: s.pool.InTx}.Run})
+}
+
+// DiagnoseReadOnly checks the connection, encryption, the table, the permissions, the settings of the server, its free
+// connections, the latency, and each replica of [Config] with its clock. It changes nothing, and needs only the
+// permissions that locks need.
+func (s *Store) DiagnoseReadOnly(ctx context.Context) []store.Finding {
+	return s.server.Diagnose(ctx, diagnosed{s}, server.Checks{Role: s.diagnoseRole})
 }
 
 // pairs runs a batch whose result has two columns, and returns that result as a map.
@@ -66,12 +86,38 @@ func (s *Store) diagnoseSettings(ctx context.Context) []store.Finding {
 	if err != nil {
 		return []store.Finding{servererr.FailedCheck("settings", err)}
 	}
-	list := append(v.findings(), s.diagnoseQuota(ctx)...)
-	if s.replication(ctx)["Slave_running"] != "" && v["group_replication_group_name"] == "" { // each member applies the log of its group
-		list = append(list, store.Finding{Check: "role", Found: "this server replicates another one",
-			Remedy: "if it is a replica, connect to the primary, and set read_only here: otherwise both servers grant the same locks"})
+	return append(append(v.findings(), s.diagnoseQuota(ctx)...), s.diagnoseConnections(ctx))
+}
+
+// diagnoseRole implements [server.Checks.Role].
+func (s *Store) diagnoseRole(ctx context.Context) []store.Finding {
+	if kind := s.seen.load(); kind == onePrimary || kind == severalPrimaries { // each member applies the log of its group
+		return nil
 	}
-	return list
+	f := store.Finding{Check: "role", Found: "this server replicates another one",
+		Remedy: "if it is a replica, connect to the primary, and set read_only here: otherwise both servers grant the same locks"}
+	if s.replication(ctx)["Slave_running"] != "" {
+		return []store.Finding{f}
+	}
+	if followed, _ := s.pairs(ctx, "look for replication", followedSQL); len(followed) > 0 && s.seen.load() != galera {
+		f.Found = "this server has applied the transactions of another one, and has committed none of its own since"
+		return []store.Finding{f}
+	}
+	return nil
+}
+
+func (s *Store) diagnoseConnections(ctx context.Context) store.Finding {
+	v, err := s.pairs(ctx, "count the connections", connectionsSQL)
+	if err != nil {
+		return server.UncountedConnections(err.Error())
+	}
+	count := func(key string) int { n, _ := strconv.Atoi(v[key]); return n }
+	c := server.Connections{Setting: "max_connections", Limit: count("server"), Used: count("Threads_connected"),
+		Own: count("own"), Counted: "all connections of this user, whichever program has opened them"}
+	if limit := count("user"); limit > 0 && limit-c.Own < c.Limit-c.Used {
+		c.Setting, c.Limit, c.Used = "max_user_connections", limit, c.Own
+	}
+	return c.Finding()
 }
 
 // quota matches an hourly resource limit of an account. Both servers omit the limits that are zero.

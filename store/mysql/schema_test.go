@@ -13,10 +13,10 @@ import (
 	"github.com/aaravsoft/leasehold/store/mysql"
 )
 
-// finding returns the result of one check of Diagnose.
+// finding returns the result of one check of DiagnoseReadOnly.
 func finding(t *testing.T, s *mysql.Store, check string) store.Finding {
 	t.Helper()
-	list := s.Diagnose(t.Context())
+	list := s.DiagnoseReadOnly(t.Context())
 	i := slices.IndexFunc(list, func(f store.Finding) bool { return f.Check == check })
 	require.GreaterOrEqual(t, i, 0, "no check %q in %+v", check, list)
 	return list[i]

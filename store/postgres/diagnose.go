@@ -4,13 +4,17 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
 	"github.com/aaravsoft/leasehold/store/internal/server"
+	"github.com/aaravsoft/leasehold/store/internal/trial"
 )
 
 const (
@@ -26,17 +30,73 @@ const (
 	quorumSQL = `SELECT names FROM current_setting('synchronous_standby_names') AS names
 WHERE names <> '' AND current_setting('synchronous_commit') <> 'local'`
 
+	subscribedSQL = `SELECT EXISTS (SELECT FROM pg_subscription_rel WHERE srrelid = to_regclass($1))`
+
+	// connectionsSQL returns the limit that leaves this role the fewest connections. It uses only those columns of
+	// pg_stat_activity that every role sees for all sessions.
+	connectionsSQL = `WITH a AS (SELECT datname, usename, application_name FROM pg_stat_activity WHERE datid IS NOT NULL AND usesysid IS NOT NULL)
+SELECT l.*, (SELECT count(*) FROM a WHERE application_name = current_setting('application_name')), current_setting('application_name') FROM (
+	SELECT 'max_connections without the reserved ones' AS setting, current_setting('max_connections')::int
+		- current_setting('superuser_reserved_connections')::int - coalesce(current_setting('reserved_connections', true)::int, 0) AS most,
+		(SELECT count(*) FROM a) AS used
+	UNION ALL SELECT 'CONNECTION LIMIT of the role', rolconnlimit, (SELECT count(*) FROM a WHERE usename = rolname)
+		FROM pg_roles WHERE rolname = session_user
+	UNION ALL SELECT 'CONNECTION LIMIT of the database', datconnlimit, (SELECT count(*) FROM a WHERE a.datname = d.datname)
+		FROM pg_database AS d WHERE datname = current_database()
+) AS l WHERE most > 0 ORDER BY most - used LIMIT 1`
+
 	permissionsSQL = `SELECT r FROM unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS r WHERE NOT has_table_privilege(to_regclass($1), r)
 UNION ALL SELECT 'USAGE of the sequence of tokens' WHERE NOT has_sequence_privilege(to_regclass($2), 'USAGE')`
 )
 
-// Diagnose implements [store.Diagnoser]. It checks the connection, encryption, the table, the user's permissions, the
-// settings of the server, the time of a round trip, and each replica of [Config] with its clock. It needs only the
-// permissions that locks need.
+// Diagnose implements [store.Diagnoser]. After the checks of [Store.DiagnoseReadOnly], it tries everything that locks
+// need, with scratch names whose rows expire within about 30 seconds. It writes nothing if an earlier check has found a
+// problem, or if the server could be a replica.
 func (s *Store) Diagnose(ctx context.Context) []store.Finding {
 	s.pool.requirePrimary()
-	return s.server.Diagnose(ctx, diagnosed{s})
+	return s.server.Diagnose(ctx, diagnosed{s}, server.Checks{Role: s.diagnoseRole, Trial: trial.Target{Store: s, InTx: s.pool.inTx}.Run})
 }
+
+// DiagnoseReadOnly checks the connection, encryption, the table, the permissions, the settings of the server, its free
+// connections, the latency, and each replica of [Config] with its clock. It changes nothing, and needs only the
+// permissions that locks need.
+func (s *Store) DiagnoseReadOnly(ctx context.Context) []store.Finding {
+	s.pool.requirePrimary()
+	return s.server.Diagnose(ctx, diagnosed{s}, server.Checks{Role: s.diagnoseRole})
+}
+
+// inTx implements [trial.Target.InTx].
+func (p *pool) inTx(ctx context.Context, f func(tx any) error) error {
+	tx, err := p.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
+	if err != nil {
+		return p.classify(ctx, "transaction", false, err)
+	}
+	defer func() { _ = tx.Rollback(ctx) }() // after an error, the driver closes the connection
+	return f(tx)
+}
+
+// diagnoseRole implements [server.Checks.Role].
+func (s *Store) diagnoseRole(ctx context.Context) []store.Finding {
+	var subscribed bool
+	if err := s.pool.ask(ctx, "find subscriptions", subscribedSQL, []any{s.table.String()}, &subscribed); err != nil || !subscribed {
+		return nil
+	}
+	return []store.Finding{{Check: "role", Found: "this server receives the lock table by logical replication",
+		Remedy: "connect to the publisher, or drop the subscription after a switch: otherwise both servers grant the same locks"}}
+}
+
+func (s *Store) diagnoseConnections(ctx context.Context) store.Finding {
+	var c server.Connections
+	var name string
+	if err := s.pool.ask(ctx, "count the connections", connectionsSQL, nil, &c.Setting, &c.Limit, &c.Used, &c.Own, &name); err != nil {
+		return server.UncountedConnections(err.Error())
+	}
+	c.Counted = fmt.Sprintf("those with the application_name %q", name)
+	return c.Finding()
+}
+
+// anyStandby matches the wildcard in synchronous_standby_names, which keeps its meaning in quotes.
+var anyStandby = regexp.MustCompile(`(^|[(,])\s*(\*|"\*")\s*($|[,)])`)
 
 // quorum implements [server.Primary.Quorum].
 func (s *Store) quorum(ctx context.Context) *server.Quorum {
@@ -44,8 +104,13 @@ func (s *Store) quorum(ctx context.Context) *server.Quorum {
 	if err != nil || len(names) == 0 {
 		return nil
 	}
-	return &server.Quorum{Topology: store.Finding{Found: "a quorum: commits wait for the standbys " + names[0] + ", so a failover loses no lock " +
+	q := &server.Quorum{Topology: store.Finding{Found: "a quorum: commits wait for the standbys " + names[0] + ", so a failover loses no lock " +
 		"if it promotes one that has all commits, and if the old primary stays down until it rejoins as a standby"}}
+	if anyStandby.MatchString(names[0]) {
+		q.Topology.Remedy = "replace the * in synchronous_standby_names with the names of the standbys that can be promoted: " +
+			"otherwise a logical subscriber or a backup tool can confirm a commit that no standby has"
+	}
+	return q
 }
 
 // replicated implements [server.Primary.Replicated].
@@ -142,5 +207,5 @@ func (s *Store) diagnoseSettings(ctx context.Context) []store.Finding {
 	if level == "repeatable read" || level == "serializable" {
 		isolation.Remedy += ". If your own transactions need this level, pass mutex.WithIsolation to DoTx, which uses READ COMMITTED otherwise"
 	}
-	return []store.Finding{isolation}
+	return []store.Finding{isolation, s.diagnoseConnections(ctx)}
 }

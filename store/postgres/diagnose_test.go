@@ -1,6 +1,7 @@
 package postgres_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -13,10 +14,10 @@ import (
 	"github.com/aaravsoft/leasehold/store/postgres"
 )
 
-// finding returns the result of one check of Diagnose.
+// finding returns the result of one check of DiagnoseReadOnly.
 func finding(t *testing.T, s *postgres.Store, check string) store.Finding {
 	t.Helper()
-	all := s.Diagnose(t.Context())
+	all := s.DiagnoseReadOnly(t.Context())
 	i := slices.IndexFunc(all, func(f store.Finding) bool { return f.Check == check })
 	require.GreaterOrEqual(t, i, 0, "no finding for %s in %+v", check, all)
 	return all[i]
@@ -52,4 +53,27 @@ func TestDiagnose(t *testing.T) {
 	cfg.Replicas = []string{dsn, dsn}
 	assert.Contains(t, finding(t, open(t, dsn, cfg), "replicas").Found, "no replica that responds is a standby")
 	assert.True(t, finding(t, open(t, onDatabase(dsn, "none"), cfg), "connection").Problem)
+}
+
+func TestDiagnoseTriesLocksWithOrdinaryPermissions(t *testing.T) {
+	t.Parallel()
+	dsn := pgtest.Shared(t)
+	role := newRole(t, dsn, "CONNECTION LIMIT 20")
+	cfg := newTable(t, dsn)
+	admin := open(t, dsn, cfg)
+	require.NoError(t, admin.EnsureSchema(t.Context()))
+	require.NoError(t, admin.Grant(t.Context(), role))
+	cfg.MaxConns = 1
+	s := open(t, with(as(dsn, role), "application_name", t.Name()), cfg)
+	found := s.Diagnose(t.Context())
+	for _, f := range found {
+		assert.False(t, f.Problem, "%+v", f)
+	}
+	assert.Equal(t, "break", found[len(found)-1].Check)
+	assert.Regexp(t, `\d+ of \d+ are free .*leasehold uses 1,`, fmt.Sprint(found))
+
+	exec(t, dsn, "ALTER TABLE "+quote(cfg.Schema)+"."+quote(cfg.Table)+" ADD CONSTRAINT refuses_all CHECK (false) NOT VALID")
+	found = s.Diagnose(t.Context())
+	assert.True(t, found[len(found)-1].Problem)
+	assert.Contains(t, found[len(found)-1].Found, "refuses_all")
 }

@@ -2,15 +2,41 @@ package sqlite
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"slices"
 
+	driver "modernc.org/sqlite"
+
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/trial"
 )
 
-// Diagnose implements [store.Diagnoser]. It checks the file and its path, the clock, the disk, and the latency of an
-// operation.
+// Diagnose implements [store.Diagnoser]. After the checks of [Store.DiagnoseReadOnly], it tries everything that locks
+// need, with scratch names whose rows expire within about 30 seconds. It writes nothing if an earlier check has found a
+// problem.
 func (s *Store) Diagnose(ctx context.Context) []store.Finding {
+	return trial.IfHealthy(s.DiagnoseReadOnly(ctx), func() []store.Finding { return trial.Target{Store: s, InTx: s.inTx}.Run(ctx) })
+}
+
+// inTx implements [trial.Target.InTx]. It opens the file in the way that [Store.Fence] asks of the application.
+func (s *Store) inTx(ctx context.Context, f func(tx any) error) error {
+	connector, err := driver.NewConnector(fileURI(s.path) + "&_txlock=immediate&_pragma=busy_timeout(5000)")
+	if err != nil {
+		return s.fault("transaction", err)
+	}
+	db := sql.OpenDB(connector)
+	defer db.Close()
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return s.fenceFault(ctx, err)
+	}
+	defer func() { _ = tx.Rollback() }() // closing the connection rolls back too
+	return f(tx)
+}
+
+// DiagnoseReadOnly checks the file and its path, the clock, the disk, and the latency of an operation. It changes nothing.
+func (s *Store) DiagnoseReadOnly(ctx context.Context) []store.Finding {
 	if _, _, err := s.read(ctx, "read", func(c *conn) ([]row, error) { return rows(c.page, "", 1) }); err != nil {
 		return []store.Finding{store.FailedCheck("file", err)}
 	}

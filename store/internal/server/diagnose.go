@@ -8,15 +8,29 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/hosts"
+	"github.com/aaravsoft/leasehold/store/internal/trial"
 )
 
 // ErrNotChecked is wrapped by an error of [Primary.Missing] if the server cannot report permissions. That is not a
 // problem.
 var ErrNotChecked = errors.New("not checked")
 
+// Checks holds the functions of a store that only a diagnosis needs.
+type Checks struct {
+	// Role returns a finding if the server accepts writes although it could be a replica. It may be nil.
+	Role func(context.Context) []store.Finding
+
+	// Topology describes a setup whose failovers the server does not report, and otherwise returns nothing. It may be nil.
+	Topology func(context.Context) []store.Finding
+
+	// Trial takes scratch locks. If it is nil, the diagnosis writes nothing.
+	Trial func(context.Context) []store.Finding
+}
+
 // Diagnose implements [store.Diagnoser] for st. It skips the checks that would only fail because of a problem that it
 // has already reported.
-func (s *Server) Diagnose(ctx context.Context, st Store) []store.Finding {
+func (s *Server) Diagnose(ctx context.Context, st Store, checks Checks) []store.Finding {
 	p := &s.primary
 	primary, err := measure(ctx, p)
 	if err != nil {
@@ -39,10 +53,34 @@ func (s *Server) Diagnose(ctx context.Context, st Store) []store.Finding {
 	if usable {
 		list = append(list, p.FindBlock.Diagnose(ctx))
 	}
-	if !slices.ContainsFunc(list, problem) {
+	var role []store.Finding
+	if checks.Role != nil {
+		role = checks.Role(ctx)
+	}
+	if list = append(list, role...); len(role) == 0 && !slices.ContainsFunc(list, problem) {
 		list = append(list, store.CheckRoundTrip(ctx, st))
 	}
-	return append(list, s.diagnoseTopology(ctx, primary)...)
+	var inUse Identity
+	var unidentified error // the checks that need the identity are left out
+	if p.Identify != nil {
+		inUse, unidentified = p.Identify(ctx)
+	}
+	if list = append(list, s.diagnoseTopology(ctx, primary, inUse, checks)...); checks.Trial == nil {
+		return list
+	}
+	// The trial comes last, because a commit on the wrong node can stop its replication, or keep it from rejoining.
+	return trial.IfHealthy(list, func() []store.Finding {
+		const remedy = "check again on the working primary; if this is it, try a lock with leasehold run"
+		switch {
+		case unidentified != nil:
+			return []store.Finding{servererr.FailedCheck("locks", unidentified)}
+		case len(role) > 0 || inUse.Role != hosts.Primary:
+			return []store.Finding{trial.Skipped("this server could be a replica, or outside its cluster", remedy)}
+		case inUse.Quorum == hosts.LacksQuorum:
+			return []store.Finding{trial.Skipped("commits would wait for standbys that are not connected", remedy)}
+		}
+		return checks.Trial(ctx)
+	})
 }
 
 func problem(f store.Finding) bool { return f.Problem }

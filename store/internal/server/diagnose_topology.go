@@ -28,8 +28,13 @@ const (
 )
 
 // diagnoseTopology reports how the servers are arranged, and what a failover can cost.
-func (s *Server) diagnoseTopology(ctx context.Context, primary measured) []store.Finding {
+func (s *Server) diagnoseTopology(ctx context.Context, primary measured, inUse Identity, checks Checks) []store.Finding {
 	p, named := &s.primary, len(s.replicas) > 0
+	if checks.Topology != nil && !named {
+		if list := checks.Topology(ctx); len(list) > 0 {
+			return list
+		}
+	}
 	var q *Quorum
 	var listed []examined
 	if p.Quorum != nil {
@@ -37,10 +42,6 @@ func (s *Server) diagnoseTopology(ctx context.Context, primary measured) []store
 	}
 	if p.Hosts != nil {
 		listed = examineAll(ctx, p.Hosts())
-	}
-	var inUse Identity
-	if p.Identify != nil {
-		inUse, _ = p.Identify(ctx) // the checks that need it are left out
 	}
 	standby := slices.ContainsFunc(listed, func(h examined) bool { return h.err == nil && h.Replica })
 	topology, replicas := s.describeTopology(ctx, q, standby)

@@ -57,7 +57,7 @@ type Settings struct {
 // New adds the store's flags to a flag set. warn is called if a password is visible to other users of the machine.
 func New(flags *pflag.FlagSet, env environ.List, warn func(format string, args ...any)) *Settings {
 	s := &Settings{flags: flags, env: env, warn: warn}
-	flags.StringVar(&s.store, "store", "", "`URL` of the database (default $"+StoreVar+", or else a local file)")
+	flags.StringVar(&s.store, "store", "", "`URL` of the database, or an ADO.NET connection string for SQL Server (default $"+StoreVar+", or else a local file)")
 	flags.StringVar(&s.schema, "schema", "", "`NAME` of the lock table's schema (default leasehold on PostgreSQL, lease on SQL Server, the database on MySQL)")
 	flags.StringVar(&s.table, "table", "", "`NAME` of the lock table (default leases on PostgreSQL, Leases on SQL Server, leasehold_leases on MySQL)")
 	flags.StringVar(&s.passwordFile, "password-file", "", "`FILE` with the password, read for every new connection (default $"+PasswordFileVar+")")
@@ -109,7 +109,7 @@ func (s *Settings) Open(ctx context.Context, mode Mode) (st Store, err error) {
 		st, err = s.openFile(ctx)
 	case dsn.Trim(target) == "":
 		return nil, errorf("%s is set but empty: set it to %s, or unset it", source, stores.Forms())
-	case stores.Of(target) == nil: // do not quote the text, because a password could be anywhere in it
+	case stores.Of(stores.AsURL(target)) == nil: // do not quote the text, because a password could be anywhere in it
 		return nil, errorf("%s is not a store: %s; it must be %s", source, dsn.WhyNoURL(target), stores.Forms())
 	default:
 		if source == "--store" && HasPassword(target) {

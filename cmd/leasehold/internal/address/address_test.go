@@ -36,8 +36,12 @@ func TestWithoutPassword(t *testing.T) {
 		"mysql://host/d?pasword=S3cret!":                      "mysql://host/d",
 		"postgres://host/d?sslpassword=S3cret!":               "postgres://host/d",
 		"postgres://u:1/S3cret!@host/d":                       "",
-		"server=x;password=S3cret!":                           "",
-		"plain":                                               "",
+		"server=x;password=S3cret!":                           "sqlserver://@x",
+		"server=x;password='a;S3cret!'":                       "sqlserver://@x",
+		"Server=x;Initial Catalog=d":                          "sqlserver://x?database=d",
+		"postgres://app@host:port/d?sslmode=disable":          "",
+		"postgres://app@host:port/d?password=S3cret!":         "",
+		"plain": "",
 	} {
 		got, ok := withoutPassword(target)
 		assert.Equal(t, want != "", ok, target)

@@ -2,6 +2,7 @@ package address
 
 import (
 	"context"
+	"regexp"
 	"strings"
 
 	"github.com/aaravsoft/leasehold/internal/dsn"
@@ -73,6 +74,7 @@ func (s *Settings) LoginHint() string {
 // withoutPassword returns a connection string without its secrets. It returns false if the string cannot be parsed,
 // because the password could then be anywhere in it.
 func withoutPassword(target string) (string, bool) {
+	target = stores.AsURL(target)
 	k := stores.Of(target)
 	switch k {
 	case stores.SQLite:
@@ -90,11 +92,16 @@ func withoutPassword(target string) (string, bool) {
 	return dsn.Trim(target), true
 }
 
-// HasPassword reports whether a connection string contains a password. If it cannot be parsed, HasPassword errs on the
-// side of true.
+// HasPassword reports whether a connection string contains a password. If it cannot be parsed, HasPassword looks for
+// anything that could be one.
 func HasPassword(target string) bool {
 	if safe, ok := withoutPassword(target); ok {
-		return safe != dsn.Trim(target)
+		return safe != dsn.Trim(stores.AsURL(target))
 	}
-	return strings.ContainsAny(target, "@=")
+	return possiblePassword.MatchString(scheme.ReplaceAllString(target, ""))
 }
+
+var (
+	scheme           = regexp.MustCompile(`^\s*(?i:jdbc:)?[\w+]+://`)
+	possiblePassword = regexp.MustCompile(`(?is):.*@|(pas+w?|pwd|secret|token|assertion)\w*\s*(=|%3D)`)
+)

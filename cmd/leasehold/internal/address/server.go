@@ -10,8 +10,11 @@ import (
 	"github.com/aaravsoft/leasehold/internal/stores"
 )
 
-// IsServer reports whether a text starts like the URL of a database server.
-func IsServer(text string) bool { return dsn.Of(text) != nil && strings.Contains(text, "://") }
+// IsServer reports whether a text starts like the connection string of a database server.
+func IsServer(text string) bool {
+	text = stores.AsURL(text)
+	return dsn.Of(text) != nil && strings.Contains(text, "://")
+}
 
 // Server returns the kind of the configured server. If no server is configured, it returns SQL Server, whose script the
 // schema subcommand then prints.
@@ -28,10 +31,10 @@ func (s *Settings) Config() stores.Config {
 	return stores.Config{Schema: s.schema, Table: s.table, Replicas: s.replicas, Password: s.password.current, ReadOnly: s.mode == ReadOnly}
 }
 
-// openServer opens a store on a server. It accepts only a URL, and not a list of key=value pairs, because the CLI must
-// be able to remove every secret from a connection string before it passes the string on.
+// openServer opens a store on a server. The CLI shows and passes on only URLs, because it can remove every secret from
+// those. The store gets an ADO.NET string as it was written, so that it reports the same mistakes as in a Go program.
 func (s *Settings) openServer(ctx context.Context, target string) (_ Store, err error) {
-	if s.url, err = s.Server().ParseURL(target); err != nil {
+	if s.url, err = s.Server().ParseURL(stores.AsURL(target)); err != nil {
 		return nil, err
 	}
 	s.name, _ = withoutPassword(target)
@@ -43,7 +46,11 @@ func (s *Settings) openServer(ctx context.Context, target string) (_ Store, err 
 			s.warn("other users can see the password in --replica in the process list: leave it out, and the store's password is used")
 		}
 	}
-	st, err := stores.Open(target, s.Config())
+	cfg := s.Config()
+	if cfg.Replicas, err = s.Server().CompleteReplicas(s.url, cfg.Replicas); err != nil {
+		return nil, err
+	}
+	st, err := stores.Open(dsn.Trim(target), cfg)
 	if err != nil {
 		return nil, err
 	}

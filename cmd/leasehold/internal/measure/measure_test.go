@@ -50,4 +50,5 @@ func TestAdviceNamesThePoolOfTheDriver(t *testing.T) {
 	advice := tune.Advice{Connections: 6}
 	assert.Contains(t, Report{Store: "postgresql://db/app", Advice: advice}.toPaste(), "MaxConns = 6")
 	assert.Contains(t, Report{Store: "sqlserver://db", Advice: advice}.toPaste(), "SetMaxOpenConns(6)")
+	assert.Contains(t, Report{Store: "postgres://db", Advice: advice}.toPaste(), "storeConfig.MaxConns = 6")
 }

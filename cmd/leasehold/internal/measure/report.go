@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
@@ -59,14 +58,16 @@ func (r Report) toPaste() string {
 	} else {
 		text = "// Only for the library: with this TTL, leasehold run may miss these goals.\n" + text
 	}
-	switch n := r.Advice.Connections; {
-	case n == 0:
-	case strings.HasPrefix(strings.ToLower(r.Store), "postgres"):
-		text += fmt.Sprintf("\npoolConfig.MaxConns = %d // if the store uses your pgxpool.Pool", n)
-	case dsn.Of(r.Store) == dsn.MySQL:
-		text += fmt.Sprintf("\nstoreConfig.MaxConns = %d", n)
-	default:
-		text += fmt.Sprintf("\ndb.SetMaxOpenConns(%d) // if the store uses your pool", n)
+	n := r.Advice.Connections
+	if n == 0 {
+		return text
+	}
+	text += fmt.Sprintf("\nstoreConfig.MaxConns = %d // in the Config that you pass to Open", n)
+	switch dsn.Of(r.Store) {
+	case dsn.Postgres:
+		text += fmt.Sprintf("\npoolConfig.MaxConns = %d // instead, if the store uses your pgxpool.Pool", n)
+	case dsn.SQLServer:
+		text += fmt.Sprintf("\ndb.SetMaxOpenConns(%d) // instead, if the store uses your pool", n)
 	}
 	return text
 }

@@ -175,6 +175,9 @@ func serverProperty(c *compiler, args []operand) (operand, error) {
 		case "productmajorversion":
 			return "16", nil
 		case "engineedition":
+			if e.session.node.azure {
+				return "5", nil
+			}
 			return "3", nil
 		case "edition":
 			return "Developer Edition (64-bit)", nil

@@ -81,6 +81,8 @@ func (c *compiler) global(n *ast.GlobalVariableExpression) (operand, error) {
 	switch rows.Fold(n.Name) {
 	case "@@rowcount":
 		return integer(value.TypeInt, func(e *env) int64 { return e.session.rowCount })
+	case "@@max_connections":
+		return integer(value.TypeInt, func(*env) int64 { return 32767 })
 	case "@@spid":
 		return integer(value.TypeInt, func(e *env) int64 { return int64(e.session.id) })
 	case "@@trancount":

@@ -21,7 +21,7 @@ func (c *compiler) systemView(s *source, name string) error {
 		"index_columns":    {"object_id:i index_id:i column_id:i key_ordinal:i is_included_column:b", listIndexColumns},
 		"triggers":         {"name:s parent_id:i is_disabled:b is_instead_of_trigger:b", listTriggers},
 		"databases":        {"name:s collation_name:s compatibility_level:i is_read_committed_snapshot_on:b delayed_durability_desc:s snapshot_isolation_state_desc:s replica_id:s", listDatabases},
-		"dm_exec_sessions": {"session_id:i transaction_isolation_level:i login_name:s program_name:s host_name:s status:s", listSessions},
+		"dm_exec_sessions": {"session_id:i transaction_isolation_level:i login_name:s program_name:s host_name:s status:s is_user_process:b", listSessions},
 		"dm_tran_locks":    {"request_session_id:i resource_type:s resource_database_id:i resource_associated_entity_id:i request_mode:s request_status:s", listLocks},
 	}
 	view, known := views[rows.Fold(name)]
@@ -144,10 +144,10 @@ func listTriggers(e *env, catalog *rows.Catalog) (list []rows.Row) {
 // listSessions lists only the current session, because seeing the others requires administrator rights.
 func listSessions(e *env, _ *rows.Catalog) []rows.Row {
 	level := map[Isolation]int64{ReadCommitted: 2, Serializable: 4, Snapshot: 5}[e.session.isolation]
-	list := []rows.Row{{int64(e.session.id), level, e.session.who.name, nil, nil, "running"}}
+	list := []rows.Row{{int64(e.session.id), level, e.session.who.name, nil, nil, "running", true}}
 	for _, other := range e.session.node.Sessions() {
 		if other != e.session && e.session.who.owner {
-			list = append(list, rows.Row{int64(other.id), nil, other.who.name, nil, nil, nil})
+			list = append(list, rows.Row{int64(other.id), nil, other.who.name, nil, nil, nil, true})
 		}
 	}
 	return list

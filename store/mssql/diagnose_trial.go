@@ -1,0 +1,106 @@
+package mssql
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/aaravsoft/leasehold/internal/servererr"
+	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
+	"github.com/aaravsoft/leasehold/store/internal/trial"
+)
+
+// tryLocks sends every statement of the store. Besides the steps that all stores share, it has one for each statement that
+// they do not reach, or whose errors the store ignores.
+func (s *Store) tryLocks(ctx context.Context) []store.Finding {
+	if _, err := s.pool.texts(ctx, sqlpool.Ordinary); err != nil {
+		return []store.Finding{servererr.FailedCheck("locks", err)}
+	}
+	earlier := s.pool.rejectedHint.Load()
+	findings := trial.Target{Store: s.forTrial(s.operations), Batched: s.forTrial(s.alwaysBatched()), InTx: s.pool.InTx, More: []trial.Step{
+		{Check: "next waiter", Proves: "its row is written and updated", Batches: true, Try: tryNextWaiter},
+		{Check: "polling", Proves: "a waiter sees which names are free, singly and in batches", Try: s.tryPolling},
+		{Check: "confirmation", Proves: "the read for replicas finds a lock on this server", Try: s.tryConfirmation},
+		{Check: "whole table", Proves: "the server accepts the statements that list all locks and delete expired rows", Try: s.tryScans},
+	}}.Run(ctx)
+	hints := store.Finding{Check: "hints", Found: "the server has rejected none"}
+	if err := s.pool.rejectedHint.Load(); err != earlier {
+		hints.Found = fmt.Sprintf("a fallback replaced a statement whose hints the server has rejected: %v", *err)
+		hints.Remedy = "locks stay safe, but need more round trips under load; please report this error with the server's version"
+	}
+	return append(findings, hints)
+}
+
+// forTrial returns a store on the same connections that does not sweep, and has not given up on any hints yet. It starts no
+// goroutines, and must not be closed.
+func (s *Store) forTrial(o operations) *Store {
+	t := &Store{pool: s.pool, table: s.table, sql: s.sql, server: s.server, operations: o}
+	t.sweeper.Stop()
+	return t
+}
+
+func (o operations) alwaysBatched() operations {
+	ofHints := func(err error) bool { return all(err).has(hints) }
+	return operations{
+		grants: o.grants.AlwaysBatched(ofHints), turns: o.turns.AlwaysBatched(ofHints), passes: o.passes.AlwaysBatched(ofHints),
+		nexts: o.nexts.AlwaysBatched(ofHints), laters: o.laters.AlwaysBatched(ofHints),
+		releases: o.releases.AlwaysBatched(ofHints), finishes: o.finishes.AlwaysBatched(ofHints),
+	}
+}
+
+func tryNextWaiter(ctx context.Context, scratch *trial.Scratch) error {
+	s, next := scratch.Store.(*Store), scratch.Claim()
+	row, err := s.nexts.Do(ctx, standing{place: next.Place(), owner: next.Owner, at: time.Now(), lasts: next.TTL})
+	if err != nil {
+		return err
+	}
+	scratch.Wrote(next.Place(), next.Owner)
+	later, err := s.laters.Do(ctx, standing{place: next.Place(), owner: scratch.Claim().Owner, at: row.now.Add(time.Second)})
+	if err == nil && (later.lease.Owner != next.Owner || !later.lease.Renewed.After(row.lease.Renewed)) {
+		return errors.New("the next-waiter row does not show its owner and the next poll")
+	}
+	return err
+}
+
+func (s *Store) tryPolling(ctx context.Context, scratch *trial.Scratch) error {
+	if _, err := scratch.Grant(ctx, scratch.Claim()); err != nil {
+		return err
+	}
+	free := scratch.Name + "/free"
+	for _, names := range [][]string{{free}, {scratch.Name, free}} {
+		found, err := s.freeNames(ctx, names)
+		if err != nil {
+			return err
+		}
+		if !slices.Equal(found, []string{free}) {
+			return fmt.Errorf("the free names are %q instead of %q", found, free)
+		}
+	}
+	return nil
+}
+
+func (s *Store) tryConfirmation(ctx context.Context, scratch *trial.Scratch) error {
+	grant, err := scratch.Grant(ctx, scratch.Claim())
+	if err != nil {
+		return err
+	}
+	l, err := s.pool.Look(ctx, []store.Lease{grant, {Name: grant.Name, Owner: scratch.Claim().Owner}}, true)
+	if err == nil && (!l.Expires[0].Equal(grant.Expires) || !l.Expires[1].IsZero()) {
+		return fmt.Errorf("a lock until %v was confirmed until %v for its holder, and until %v for another owner", grant.Expires, l.Expires[0], l.Expires[1])
+	}
+	return err
+}
+
+// tryScans sends the statements that are not limited to given names. The sweep may delete no row.
+func (s *Store) tryScans(ctx context.Context, _ *trial.Scratch) error {
+	// A lock timeout means that the statement runs, and has met a row that the application has fenced.
+	if _, _, err := s.page(ctx, "", ""); err != nil && !timedOut(err) {
+		return err
+	}
+	return s.pool.seek(ctx, &s.pool.batches.Load().sweep, longestWait, sqlpool.Call{Op: "sweep", Cancel: true, Args: []any{0}},
+		func() {}, func(*sql.Rows) error { return nil })
+}
