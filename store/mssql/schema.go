@@ -117,7 +117,8 @@ FROM sys.databases WHERE name = DB_NAME();`
 // AFTER triggers, and the collation of a table that the .NET package has created.
 //
 // If ctx has a deadline, EnsureSchema waits until then for a server that is unavailable, for example because it is
-// still starting. Without a deadline it makes one attempt. A wrong password is reported at once in both cases.
+// still starting. Without a deadline it makes one attempt. A wrong password is reported at once, unless
+// EnsureSchema has had to wait: a server that is starting may refuse the right one, so it is tried twice more.
 func (s *Store) EnsureSchema(ctx context.Context) error {
 	return startup.Retry(ctx, s.server.EnsureSchema)
 }

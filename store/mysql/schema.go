@@ -112,7 +112,8 @@ UNION ALL SELECT CAST(CONCAT('the ', IF(index_name = 'PRIMARY', 'primary', 'uniq
 // [store.ErrMisconfigured], and lists all that is wrong.
 //
 // If ctx has a deadline, EnsureSchema waits until then for a server that is unavailable, for example because it is still
-// starting. Without a deadline it makes one attempt. A wrong password is reported at once in both cases.
+// starting. Without a deadline it makes one attempt. A wrong password is reported at once, unless
+// EnsureSchema has had to wait: a server that is starting may refuse the right one, so it is tried twice more.
 func (s *Store) EnsureSchema(ctx context.Context) error {
 	s.hosts.AllowCommits()
 	return startup.Retry(ctx, s.server.EnsureSchema)

@@ -125,7 +125,8 @@ UNION ALL SELECT format('the encoding of the database is %s, not UTF8', current_
 // Without that privilege, or in a read-only session, the sequence is left alone.
 //
 // If ctx has a deadline, EnsureSchema waits until then for a server that is unavailable, for example because it is
-// still starting. Without a deadline it makes one attempt. A wrong password is reported at once in both cases.
+// still starting. Without a deadline it makes one attempt. A wrong password is reported at once, unless
+// EnsureSchema has had to wait: a server that is starting may refuse the right one, so it is tried twice more.
 func (s *Store) EnsureSchema(ctx context.Context) error { return startup.Retry(ctx, s.ensureSchema) }
 
 func (s *Store) ensureSchema(ctx context.Context) error {
