@@ -19,6 +19,7 @@ type variant struct {
 	releaseManySQL string
 	planSQL        string // is prepended to each batched statement
 	equalSQL       string // compares a row's name with {name}, in a join
+	leftJoinSQL    string // Babelfish ignores the hint of an inner join, but cannot parse that of an outer join
 	decodesJSON    bool   // the server decodes escape sequences in JSON
 	compilesAnew   bool   // the server compiles a batch on every execution, unless the session has prepared it
 }
@@ -28,9 +29,9 @@ const variantSQL = `CAST(SERVERPROPERTY('Babelfish') AS NVARCHAR(10))`
 
 func variantOf(property string) variant {
 	if property == "1" {
-		return variant{releaseManySQL: releaseManyOnBabelfishSQL, planSQL: planOnBabelfishSQL, equalSQL: equalOnBabelfishSQL, compilesAnew: true}
+		return variant{releaseManySQL: releaseManyOnBabelfishSQL, planSQL: planOnBabelfishSQL, equalSQL: equalOnBabelfishSQL, leftJoinSQL: `LEFT JOIN`, compilesAnew: true}
 	}
-	return variant{releaseManySQL: releaseManySQL, equalSQL: `= {name}`, decodesJSON: true}
+	return variant{releaseManySQL: releaseManySQL, equalSQL: `= {name}`, leftJoinSQL: `LEFT LOOP JOIN`, decodesJSON: true}
 }
 
 // byKey completes a batched statement so that this server looks each row up by its primary key. The statement joins a
@@ -38,6 +39,7 @@ func variantOf(property string) variant {
 func (d variant) byKey(sql string) string {
 	equal := func(name string) string { return strings.ReplaceAll(d.equalSQL, "{name}", name) }
 	return d.planSQL + strings.NewReplacer(
+		"{left join}", d.leftJoinSQL,
 		"{= c.n}", equal("c.n COLLATE {collation}"),
 		"{= c.p}", equal("c.p COLLATE {collation}"),
 		"{= c.Name}", equal("c.Name"), // a table variable has that collation already
