@@ -41,7 +41,7 @@ func (a *app) newExtend() *cobra.Command {
 			if cmd.Flags().Changed("for") {
 				return usagef("extend has no --for: a handle always extends its lock by the time that was given to acquire")
 			}
-			h, err := a.useHandle(cmd.Context(), args[0], &flags, (*mutex.Client).Extend)
+			h, err := a.useHandle(cmd.Context(), args[0], &flags, extendHandle)
 			if err != nil {
 				return err
 			}
@@ -111,9 +111,13 @@ func (a *app) newRelease() *cobra.Command {
 	return cmd
 }
 
+func extendHandle(ctx context.Context, c *mutex.Client, h mutex.Handle) error {
+	return c.Extend(ctx, h)
+}
+
 // releaseHandle is Release for a cleanup step, which needs to know only that the lock has ended, and not who has ended it.
 // After a lost response, a second call establishes that, even with --try.
-func releaseHandle(c *mutex.Client, ctx context.Context, h mutex.Handle) error {
+func releaseHandle(ctx context.Context, c *mutex.Client, h mutex.Handle) error {
 	if err := c.Release(ctx, h); !errors.Is(err, mutex.ErrUnclear) {
 		return err
 	}
@@ -133,7 +137,7 @@ func handleArg(_ *cobra.Command, args []string) error {
 
 // useHandle opens the store and makes a call with the handle. It retries for as long as the flags allow.
 func (a *app) useHandle(
-	ctx context.Context, text string, flags *handleFlags, call func(*mutex.Client, context.Context, mutex.Handle) error,
+	ctx context.Context, text string, flags *handleFlags, call func(context.Context, *mutex.Client, mutex.Handle) error,
 ) (handle.Handle, error) {
 	began := time.Now()
 	h, err := handle.Parse(text)
@@ -141,7 +145,7 @@ func (a *app) useHandle(
 		return h, err
 	}
 	for tell := a.notices.Tell; ; tell = a.notices.Detail {
-		err = a.withClient(ctx, func(client *mutex.Client) error { return call(client, ctx, mutex.Handle(text)) })
+		err = a.withClient(ctx, func(client *mutex.Client) error { return call(ctx, client, mutex.Handle(text)) })
 		held, _ := errors.AsType[*store.HeldError](err)
 		switch {
 		case held != nil && job.EnclosureIn(a.address.Environ(), held.Lease.Owner) == job.Attached:

@@ -96,7 +96,7 @@ func TestCleanupGetsPastALostResponse(t *testing.T) {
 		locks := must(mutex.New(silentRelease{memory.New()}, mutex.Config{}))
 		defer locks.Close(t.Context())
 		h := must(locks.Detach(must(locks.Lock(t.Context(), "deploy")), time.Hour))
-		assert.ErrorIs(t, releaseHandle(locks, t.Context(), h), mutex.ErrLost, "release exits with 0 after this error")
+		assert.ErrorIs(t, releaseHandle(t.Context(), locks, h), mutex.ErrLost, "release exits with 0 after this error")
 	})
 }
 
