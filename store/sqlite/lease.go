@@ -125,10 +125,29 @@ func (s *Store) batch(ctx context.Context, op string, d durability, claims []sto
 		}
 		return nil
 	}
-	if err := s.use(ctx, op, func(c *conn) error { return s.transact(ctx, op, d, c, all) }); err != nil {
+	err = s.use(ctx, op, func(c *conn) error {
+		if op == opRenew && len(claims) == 1 {
+			if row, ok := s.rowOfAnother(c, claims[0]); ok {
+				results[0] = store.Result{Lease: row, Err: store.Lost(claims[0], row)}
+				return nil
+			}
+		}
+		return s.transact(ctx, op, d, c, all)
+	})
+	if err != nil {
 		return nil, err
 	}
 	return results, nil
+}
+
+// rowOfAnother returns the row of the claim's name if it has another owner. It does not lock the file. A call that waits
+// for a borrowed lock sends such renewals, and must not block the borrower's own if its process is paused.
+func (s *Store) rowOfAnother(c *conn, claim store.Claim) (store.Lease, bool) {
+	found, err := rows(c.find, claim.Name)
+	if err != nil || len(found) == 0 || found[0].owner == claim.Owner || s.sameFiles(c) != nil {
+		return store.Lease{}, false // the transaction decides, and reports any error
+	}
+	return found[0].lease(s.clock()), true
 }
 
 func (t *tx) renew(c store.Claim) (store.Result, error) {
