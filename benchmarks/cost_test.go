@@ -91,6 +91,8 @@ func TestRoundTrips(t *testing.T) {
 				want["DoTx"] = 6
 			case kind.name == "mysql" && !mysqltest.MariaDB():
 				want["DoTx"], want["reading DoTx"] = 9, 9
+			case kind.name == "sqlserver":
+				want["DoTx"], want["reading DoTx"] = 8, 8
 			}
 			for name, call := range loneCalls(t, m) {
 				// A sweep, or a ping on a busy machine, can only add round trips, so the minimum is the call's own.
