@@ -76,7 +76,7 @@ func (f form) choose(condition string) string {
 // ifChosen lets MariaDB skip statements if no claim was chosen. MySQL has no IF outside stored programs, so the
 // statements must change nothing in that case.
 func ifChosen(statements string) string {
-	return ` /*M! IF @chosen IS NOT NULL THEN */` + statements + ` /*M! END IF; */ `
+	return ` /*M! IF @chosen IS NOT NULL THEN */ ` + statements + ` /*M! END IF; */ `
 }
 
 // withPlaces reads the claims' rows and their next-waiter rows. It takes no locks, so it never waits.
@@ -127,24 +127,30 @@ INSERT INTO {table} (name, owner, acquired, renewed, expires, metadata)
 	ON DUPLICATE KEY UPDATE name = {table}.name;`
 }
 
-const (
-	// drawToken draws one fencing token for all chosen claims. Their rows are already locked, so a later grant of the
-	// same name draws a greater token.
-	//
-	// The first INSERT advances the counter to the current time in microseconds, so that tokens keep growing even after
-	// a failover that has lost commits. The second INSERT draws the token. Both rows are deleted again, but replicas
-	// keep the counter.
-	drawToken = `
-INSERT INTO {tokens} (token, slot) SELECT ` + lift + `, CONNECTION_ID() FROM DUAL WHERE @chosen IS NOT NULL;
-INSERT INTO {tokens} (token, slot) SELECT NULL, CONNECTION_ID() FROM DUAL WHERE @chosen IS NOT NULL;
+// drawToken draws one fencing token for all chosen claims. Their rows are already locked, so a later grant of the
+// same name draws a greater token.
+//
+// The first INSERT advances the counter to the current time in microseconds, so that tokens keep growing even after
+// a failover that has lost commits. The second INSERT draws the token. Both rows are deleted again, but replicas
+// keep the counter.
+//
+// drawToken belongs inside [ifChosen]. MariaDB can then use VALUES, whereas its INSERT ... SELECT would take the table's
+// AUTO-INC lock, for which the grants of all other names would have to wait.
+func drawToken() string {
+	const lift = `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', @now)`
+	insert := func(token string) string {
+		return `
+INSERT INTO {tokens} (token, slot) /*M! VALUES (` + token + `, CONNECTION_ID()) */
+	/*!80000 SELECT ` + token + `, CONNECTION_ID() FROM DUAL WHERE @chosen IS NOT NULL */;`
+	}
+	return insert(lift) + insert(`NULL`) + `
 DELETE FROM {tokens} WHERE token = ` + lift + ` AND slot = CONNECTION_ID();
 DELETE FROM {tokens} WHERE token = LAST_INSERT_ID() AND slot = CONNECTION_ID();`
-	lift = `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', @now)`
-)
+}
 
 // insertSQL grants the names that have no row and are not reserved.
 func insertSQL(f form) string {
-	return begin + f.chooseFree() + ifChosen(f.insertRows()+drawToken) + f.readRows() + commit + result
+	return begin + f.chooseFree() + ifChosen(f.insertRows()+drawToken()) + f.readRows() + commit + result
 }
 
 // turnSQL is like insertSQL, for claims that have been waiting. It also deletes their next-waiter rows, unless those
@@ -154,7 +160,7 @@ func turnSQL(f form) string {
 SELECT ` + f.numbers + ` INTO @placed FROM ` + f.claimedRows() + `
 	WHERE l.name = IF(` + f.isChosen + `, ` + f.place + `, NULL) AND ` + f.isOwn() + forUpdate + `SKIP LOCKED;
 DELETE l FROM ` + f.claimedRows() + ` WHERE l.name = IF(` + f.isPlaced + `, ` + f.place + `, NULL);`
-	return begin + f.chooseFree() + ifChosen(f.insertRows()+drawToken+leavePlaces) + f.readRows() + commit + result
+	return begin + f.chooseFree() + ifChosen(f.insertRows()+drawToken()+leavePlaces) + f.readRows() + commit + result
 }
 
 // extended is the new expiry of a row. A request that was delayed must not shorten its own lease (the never-shorten
@@ -172,7 +178,7 @@ func (f form) replaceRows() string {
 
 // takeSQL grants names whose row has expired, or is the claim's own.
 func takeSQL(f form) string {
-	return begin + f.choose(f.isOwn()+` OR l.expires <= UTC_TIMESTAMP(6)`) + readClock + f.replaceRows() + drawToken + f.readRows() + commit + result
+	return begin + f.choose(f.isOwn()+` OR l.expires <= UTC_TIMESTAMP(6)`) + readClock + ifChosen(f.replaceRows()+drawToken()) + f.readRows() + commit + result
 }
 
 // passSQL performs handoffs: it grants the names whose live row belongs to the claim's predecessor. The subquery locks
@@ -180,7 +186,7 @@ func takeSQL(f form) string {
 func passSQL(f form) string {
 	mayPass := `l.owner = ` + f.other + ` AND l.expires > UTC_TIMESTAMP(6)
 	AND (SELECT ` + f.reserved() + ` OR {live place} AND p.owner = ` + f.other + ` FROM {table} AS p FORCE INDEX (PRIMARY) WHERE p.name = ` + f.place + `) IS NOT TRUE`
-	return begin + f.choose(mayPass) + readClock + f.replaceRows() + drawToken + f.readRows() + commit + result
+	return begin + f.choose(mayPass) + readClock + ifChosen(f.replaceRows()+drawToken()) + f.readRows() + commit + result
 }
 
 // nextSQL gives each claim its next-waiter row, provided that the row is still missing or still has the owner that the

@@ -146,6 +146,22 @@ func TestMaxConnsLimitsTheConnections(t *testing.T) {
 	require.ErrorIs(t, err, store.ErrInvalid)
 }
 
+// The trigger stops one grant in the statement that draws its token.
+func TestGrantThatStallsAtItsTokenBlocksNoOtherName(t *testing.T) {
+	h := newHome(t)
+	h.ask(`CREATE TRIGGER stall AFTER INSERT ON leasehold_leases_tokens FOR EACH ROW SET @stalled = IF(@name = 'slow', GET_LOCK(DATABASE(), 600), 0)`)
+	blocker, slow, other := h.begin("DO GET_LOCK(DATABASE(), 600)"), h.open(), h.open()
+	outcome := later(func() error {
+		_, err := slow.Acquire(t.Context(), claim("slow"))
+		return err
+	})
+	h.await("SELECT COUNT(*) FROM information_schema.processlist WHERE db = DATABASE() AND state = 'User lock'")
+	h.grant(other, "job")
+	_, err := blocker.ExecContext(t.Context(), "DO RELEASE_LOCK(DATABASE())")
+	require.NoError(t, err)
+	require.NoError(t, <-outcome)
+}
+
 // The trigger's log has the order in which the grants have locked the row.
 func TestTokensGrowInARaceOfTakeovers(t *testing.T) {
 	h := newHome(t)
