@@ -42,7 +42,7 @@ func invocations(t *testing.T, page string) (all [][]string) {
 
 func TestManualUsesValidSubcommandsAndFlags(t *testing.T) {
 	t.Parallel()
-	for _, page := range append(must(filepath.Glob("../../docs/*.md")), "../../README.md", "../../examples/schedulers.md") {
+	for _, page := range append(must(filepath.Glob("../../docs/*.md")), "../../README.md", "../../examples/schedulers.md", "../../examples/handles/workflow.md") {
 		for _, args := range invocations(t, page) {
 			cmd, flags, err := new(app).newRoot().Find(args)
 			require.NoError(t, err, "%s: %q", page, args)

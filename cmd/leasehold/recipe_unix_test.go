@@ -62,6 +62,7 @@ type interruption struct {
 func TestRecipesSurviveSignals(t *testing.T) {
 	t.Parallel()
 	handles, reference := repositoryFile("docs/handles.md"), repositoryFile("docs/command-line.md")
+	workflow := repositoryFile("examples/handles/workflow.md")
 	both := []string{"waiting", "working"}
 	for name, r := range map[string]recipe{
 		"deploy script": {script: repositoryFile("examples/handles/deploy.sh"), phases: both},
@@ -69,8 +70,8 @@ func TestRecipesSurviveSignals(t *testing.T) {
 		"exit codes":    {script: excerpt(t, reference, `(.*\ncase \$\?(?s:.*?)esac)`), phases: both},
 		"locks itself":  {script: excerpt(t, reference, `(.*"\$0".*)`) + recipeStep, phases: both, forwards: true},
 		"single job":    {script: excerpt(t, handles, `run: (.*deploy\.sh)`), phases: both, forwards: true},
-		"acquire step":  {script: excerpt(t, handles, `run: \|\n(.*\n.*)`), phases: []string{"waiting"}, forwards: true},
-		"later step":    {script: excerpt(t, handles, `run: (.*migrate\.sh)`), phases: []string{"working"}, forwards: true, getsHandle: true},
+		"acquire step":  {script: excerpt(t, workflow, `run: \|\n(.*\n.*)`), phases: []string{"waiting"}, forwards: true},
+		"later step":    {script: excerpt(t, workflow, `run: (.*migrate\.sh)`), phases: []string{"working"}, forwards: true, getsHandle: true},
 	} {
 		for _, i := range r.interruptions() {
 			t.Run(fmt.Sprintf("%s/%s/%s/%v/%s", name, i.shell, i.phase, i.signal, i.target), func(t *testing.T) { r.interrupt(t, i) })
