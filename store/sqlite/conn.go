@@ -42,6 +42,17 @@ const columns = `name, owner, metadata, token, acquired, renewed, expires, boot_
 // isExpired is the condition left(now) <= 0 in SQL. ?1 is the boot ID, ?2 the boot clock and ?3 the wall clock.
 const isExpired = `CASE WHEN boot_id = ?1 AND ?1 <> '' THEN boot_expires <= ?2 ELSE expires <= ?3 END`
 
+// Each connection prepares these statements, which statements.sql explains.
+const (
+	findSQL          = `SELECT ` + columns + ` FROM leases WHERE name = ?`
+	putSQL           = `INSERT OR REPLACE INTO leases (` + columns + `) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)`
+	removeSQL        = `DELETE FROM leases WHERE name = ? AND owner = ?`
+	drawTokenSQL     = `UPDATE tokens SET last = max(last + 1, ?) RETURNING last`
+	pageSQL          = `SELECT ` + columns + ` FROM leases WHERE name >= ? ORDER BY name LIMIT ?`
+	listRangeSQL     = `SELECT name, ` + isExpired + ` FROM leases WHERE name > ?4 AND name <= ?5 ORDER BY name`
+	removeExpiredSQL = `DELETE FROM leases WHERE name = ?4 AND ` + isExpired
+)
+
 func dial(path string) (*conn, error) {
 	if resolved, err := filepath.EvalSymlinks(path); err == nil {
 		path = resolved
@@ -77,14 +88,14 @@ func (c *conn) prepare() error {
 		{&c.begin, `BEGIN IMMEDIATE`},
 		{&c.commit, `COMMIT`},
 		{&c.rollback, `ROLLBACK`},
-		{&c.find, `SELECT ` + columns + ` FROM leases WHERE name = ?`},
-		{&c.put, `INSERT OR REPLACE INTO leases (` + columns + `) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)`},
-		{&c.remove, `DELETE FROM leases WHERE name = ? AND owner = ?`},
-		{&c.bumpToken, `UPDATE tokens SET last = max(last + 1, ?) RETURNING last`},
-		{&c.page, `SELECT ` + columns + ` FROM leases WHERE name >= ? ORDER BY name LIMIT ?`},
+		{&c.find, findSQL},
+		{&c.put, putSQL},
+		{&c.remove, removeSQL},
+		{&c.bumpToken, drawTokenSQL},
+		{&c.page, pageSQL},
 		{&c.survey, surveySQL},
-		{&c.listRange, `SELECT name, ` + isExpired + ` FROM leases WHERE name > ?4 AND name <= ?5 ORDER BY name`},
-		{&c.removeExpired, `DELETE FROM leases WHERE name = ?4 AND ` + isExpired},
+		{&c.listRange, listRangeSQL},
+		{&c.removeExpired, removeExpiredSQL},
 	} {
 		stmt, err := c.c.PrepareContext(context.Background(), s.text) //nolint:sqlclosecheck // close does
 		if err != nil {

@@ -90,13 +90,14 @@ func (c *conn) writable(path string) error {
 	})
 }
 
+const inspectSQL = `SELECT a.application_id, v.user_version, (SELECT count(*) FROM sqlite_schema)
+FROM pragma_application_id a, pragma_user_version v`
+
 // inspect reports whether the file is empty. It returns an error if the file belongs to another program, or has a
 // different version of the schema.
 func (c *conn) inspect(path string) (empty bool, err error) {
 	var application, version, objects int64
-	err = c.c.QueryRowContext(context.Background(), `
-		SELECT a.application_id, v.user_version, (SELECT count(*) FROM sqlite_schema)
-		FROM pragma_application_id a, pragma_user_version v`).Scan(&application, &version, &objects)
+	err = c.c.QueryRowContext(context.Background(), inspectSQL).Scan(&application, &version, &objects)
 	switch {
 	case err != nil:
 		return false, err
