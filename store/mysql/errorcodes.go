@@ -37,6 +37,10 @@ var meanings = []struct {
 	{[]uint16{deadlock, 1020, 1412}, servererr.Meaning{Kind: servererr.Contention}},
 	{[]uint16{lockTimeout}, servererr.Meaning{Kind: servererr.Contention, Remedy: "another session has locked the row or the table: " + dumpAdvice}},
 
+	// An overloaded MariaDB also fails to draw a token from an intact table, while many sessions compete for its counter.
+	{[]uint16{1467}, servererr.TransientOr("the server may be overloaded",
+		"the AUTO_INCREMENT counter in the table of tokens for {table} cannot be read, or has run out: run EnsureSchema")},
+
 	// These can be an outage or a configuration error.
 	{[]uint16{1036, 1290, 1792, 1836, 1874}, notPrimary},
 	{[]uint16{1021, 1114}, servererr.TransientOr("the server may free some space soon", "its disk is full: delete something, or enlarge it")},
@@ -69,7 +73,7 @@ var meanings = []struct {
 	{[]uint16{1665}, servererr.Wrong("the server cannot log changes in READ COMMITTED: set binlog_format to ROW or MIXED")},
 	{[]uint16{1064}, servererr.Wrong("the server, or a proxy in front of it, does not run several statements in one request: connect to the server itself")},
 	// These come from columns, keys, constraints and triggers.
-	{[]uint16{1048, 1054, 1062, 1176, 1264, 1288, 1292, 1364, 1366, 1406, 1451, 1452, 1467, 1471, 1644, 3819, 4025}, servererr.Wrong(
+	{[]uint16{1048, 1054, 1062, 1176, 1264, 1288, 1292, 1364, 1366, 1406, 1451, 1452, 1471, 1644, 3819, 4025}, servererr.Wrong(
 		"the table {table} is not as the script of Schema creates it, or has constraints or triggers of its own: " +
 			"run EnsureSchema; if it reports nothing, please report this error")},
 }

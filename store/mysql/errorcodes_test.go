@@ -1,0 +1,18 @@
+package mysql
+
+import (
+	"testing"
+
+	"github.com/go-sql-driver/mysql"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/servererr"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+func TestUnreadableTokenCounterIsAnOutageAtFirst(t *testing.T) {
+	err := &mysql.MySQLError{Number: 1467}
+	for mayBeOutage, want := range map[bool]error{true: store.ErrUnavailable, false: store.ErrMisconfigured} {
+		require.ErrorIs(t, meaningOf(err).Classify(t.Context(), servererr.Failure{Op: "acquire", MayBeOutage: mayBeOutage, Err: err}), want)
+	}
+}
