@@ -31,10 +31,16 @@
 // # Connections
 //
 // Prefer [Open], which gives the store its own connection pool. Two thirds of that pool are reserved for renewals and
-// releases. Connections are opened one at a time, and more slowly if they are expensive for the server. An idle
-// connection is closed after three minutes. A connection that is ten minutes old is replaced, but only once a new login
-// has succeeded. A process that renews locks keeps one spare connection. At the first sign of a failover, all idle
-// connections are closed.
+// releases. A quiet process uses one connection, and keeps a spare one while it holds a lock that it has renewed. The pool
+// grows when the process is busy, and by about one connection when the server stalls. A surplus is closed within about ten
+// seconds, and the last connection after three idle minutes.
+//
+// Connections are opened one at a time, and more slowly if they are expensive for the server. A connection that is ten
+// minutes old is replaced, but only once a new login has succeeded. At the first sign of a failover, all idle connections
+// are closed. With [New], that happens only if a connection leads to a node that has changed its role.
+//
+// A connection of the application goes back to its pool with the settings that it had. The exception is a store from [New] on
+// Babelfish, which leaves a connection at READ COMMITTED, because Babelfish does not undo that setting at the end of a call.
 //
 // A dial may take 5 seconds, and each response during a login 30 seconds. The parameters "dial timeout" and "connection
 // timeout" change these limits. An interactive login may take five minutes. If a login outlasts the call that started

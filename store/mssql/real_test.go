@@ -106,6 +106,8 @@ func TestRealServer(t *testing.T) {
 
 	t.Run("diagnosis, with the permissions of Grants only", r.testDiagnosis)
 
+	t.Run("a borrowed session keeps its settings", r.testBorrowedSession)
+
 	t.Run("plans", r.testPlans)
 
 	t.Run("a lost race", func(t *testing.T) {

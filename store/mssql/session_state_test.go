@@ -2,6 +2,7 @@ package mssql_test
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -179,4 +180,37 @@ func TestBorrowedSessionKeepsItsIsolationLevel(t *testing.T) {
 		require.NoError(t, b.locks.DoTx(t.Context(), b.db, "account", pay))
 		assert.Zero(t, b.db.Stats().OpenConnections)
 	})
+}
+
+func (r realServer) testBorrowedSession(t *testing.T) {
+	db, err := sql.Open("sqlserver", r.dsn)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
+	db.SetMaxOpenConns(1)
+	cfg := mssql.Config{Schema: "leasehold_test", Table: "Borrowed" + rand.Text()}
+	script, err := mssql.Schema(cfg)
+	require.NoError(t, err)
+	exec(t, r.db, script)
+	defer exec(t, r.db, "DROP TABLE leasehold_test."+cfg.Table)
+	st, err := mssql.New(db, cfg)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, st.Close()) })
+	settings := func() (s struct{ level, options, lockTimeout int }) {
+		row := db.QueryRowContext(t.Context(), "SELECT transaction_isolation_level, @@OPTIONS, @@LOCK_TIMEOUT FROM sys.dm_exec_sessions WHERE session_id = @@SPID")
+		require.NoError(t, row.Scan(&s.level, &s.options, &s.lockTimeout))
+		return s
+	}
+	for own, level := range map[string]sql.IsolationLevel{"READ COMMITTED": sql.LevelReadUncommitted, "READ UNCOMMITTED": sql.LevelReadCommitted} {
+		locks := client(t, st, mutex.Config{})
+		if r.babelfish && own != "READ COMMITTED" { // the store's own batches change the level there; see the package comment
+			locks = client(t, onNewTable(t, r.db, r.dsn, mssql.Config{}), mutex.Config{})
+		}
+		exec(t, db, "SET TRANSACTION ISOLATION LEVEL "+own)
+		before := settings()
+		g, err := locks.Lock(t.Context(), own, mutex.WithIsolation(level))
+		require.NoError(t, err)
+		assert.Equal(t, before, settings(), "after Lock")
+		require.NoError(t, g.DoTx(db, func(context.Context, *sql.Tx) error { return nil }))
+		assert.Equal(t, before, settings(), "after DoTx")
+	}
 }

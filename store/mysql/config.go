@@ -17,8 +17,9 @@ type Config struct {
 	Schema string // the database that holds the table; the default is the database in the connection string
 	Table  string // the default is "leasehold_leases"; a second table has this name with the suffix "_tokens"
 
-	// MaxConns limits the number of connections to the primary. The default is 48. The Store opens connections only as
-	// it needs them.
+	// MaxConns limits the number of connections to the primary. The default is 48. A quiet process uses one, and keeps
+	// a spare one while it holds a lock that it has renewed. The pool grows when the process is busy, and by about one
+	// connection when the server stalls. A surplus is closed within about ten seconds.
 	MaxConns int
 
 	// Replicas holds a connection string for each node that can become the primary, including the current primary. If

@@ -2,7 +2,10 @@ package postgres_test
 
 import (
 	"context"
+	"errors"
+	"net/url"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,7 +14,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
+	"github.com/aaravsoft/leasehold/internal/testkit/situations"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/mutex/mutexpgx"
 	"github.com/aaravsoft/leasehold/store"
@@ -88,4 +93,66 @@ func TestCallsShareTheLastConnectionWhileLoginsAreRefused(t *testing.T) {
 		calls.Go(func() { assert.NoError(t, first(s.Renew(t.Context(), []store.Claim{held}))) })
 	}
 	calls.Wait()
+}
+
+func TestRenewalsSurviveFailedLoginsAndDeadConnections(t *testing.T) {
+	pace.Once(t)
+	t.Parallel()
+	server := pgtest.Start(t)
+	ready(t, server.DSN(), postgres.Config{})
+	for _, route := range []string{"direct", "PgBouncer", "a list of hosts"} {
+		t.Run(route, func(t *testing.T) {
+			t.Parallel()
+			dsn := server.DSN()
+			if route == "PgBouncer" {
+				dsn = server.Bouncer(t)
+			}
+			var network situations.Network
+			dsn = change(dsn, func(u *url.URL) {
+				u.Host, network = situations.Proxy(t, u.Host)
+				if route == "a list of hosts" {
+					down, other := situations.Proxy(t, server.Address())
+					other.Refuse()
+					u.Host = down + "," + u.Host
+				}
+			})
+			var failing atomic.Bool
+			s := open(t, dsn, postgres.Config{Password: func(context.Context) (string, error) {
+				if failing.Load() {
+					return "", errors.New("the vault is down")
+				}
+				return "unused", nil
+			}})
+			postgres.LetStatementsEnd(s)
+			held := claim(route, time.Hour)
+			_, err := s.Acquire(t.Context(), held)
+			require.NoError(t, err)
+			var calls sync.WaitGroup
+			defer calls.Wait()
+			renew := func() error { return first(s.Renew(t.Context(), []store.Claim{held})) }
+			burst := func() {
+				for range 30 {
+					calls.Go(func() { assert.NoError(t, renew()) })
+				}
+				calls.Wait()
+			}
+			for postgres.Connections(s) < 2 {
+				burst()
+			}
+			failing.Store(true)
+			require.Eventually(t, func() bool { return postgres.Connections(s) == 1 }, time.Minute, 10*time.Millisecond, "the surplus stays")
+			burst()
+			postgres.Settle(s)
+			failing.Store(false)
+
+			for range 2 { // one renewal hangs on the connection that the previous round has opened
+				defer network.Forget()()
+				results := make(chan error, 2)
+				for range cap(results) {
+					calls.Go(func() { results <- renew() })
+				}
+				require.NoError(t, <-results)
+			}
+		})
+	}
 }

@@ -18,11 +18,16 @@
 // A service should use [Open], which creates a separate pool of at most 25 connections, or [Config.MaxConns]. Held
 // locks have priority in that pool: renewals may use all connections, releases all but one, and other calls half.
 //
+// A quiet process uses one connection, and a second one while it listens for a release. The pool grows when the process
+// is busy, and by about one connection when the server stalls. A surplus is closed within about ten seconds, and the last
+// connection after three to four idle minutes.
+//
 // [New] uses the application's pool, and does not change its settings. That has several drawbacks:
 //
 //   - Renewals have to wait if the application uses all connections.
 //   - While a call waits for a lock, the Store borrows one connection for notifications, as long as the pool has
 //     another.
+//   - If one connection turns out to be read-only, as after a failover, the Store closes the pool's idle connections.
 //   - The pool chooses the server, so the Store neither detects a split brain nor moves away from a host that hangs.
 //   - The Store cannot see the server's warnings. If an operator cancels a commit that is waiting for a synchronous
 //     standby, the grant counts, although a failover can lose it.
