@@ -18,12 +18,12 @@ func (s *Store) Renew(ctx context.Context, claims []store.Claim) (results []stor
 		return results, err
 	}
 	for _, i := range valid {
-		s.pool.Held(claims[i]) // a later call could undo a release that overtakes the renewal
+		s.pool.Renewing(claims[i])
 	}
 	defer func() {
 		if err == nil {
 			for _, i := range valid {
-				s.pool.Spare(claims[i])
+				s.pool.Renewed(claims[i], results[i])
 			}
 		}
 	}()

@@ -46,7 +46,7 @@ func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result
 		return skipped, err
 	}
 	for _, i := range valid {
-		s.pool.Held(claims[i]) // a later call could undo a release that overtakes the renewal
+		s.pool.Renewing(claims[i])
 	}
 	skipped, err := renew(s.renewals, valid...)
 	if number(err) == lockTimeout { // this batch waits for no row, so the whole table must be locked
@@ -56,7 +56,7 @@ func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result
 		return nil, err
 	}
 	for _, i := range valid {
-		s.pool.Spare(claims[i])
+		s.pool.Renewed(claims[i], results[i])
 	}
 	// Fenced transactions can follow each other without a gap, so a renewal has to queue for its row. However many rows
 	// are locked, the call waits for only one of them, and for none if the delay would endanger a lease that is already

@@ -9,15 +9,12 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// parallelLogins limits the concurrent connection attempts for releases, and separately those for other calls. An
-// attempt stops counting after slowLogin, because it may be waiting for a dead node, whereas the next one may reach a
-// live node.
-const parallelLogins = 2
-
 // waiters manages the calls that have found no idle connection.
 //
 // The driver's pool would open a connection for each of them, and a new connection costs the server far more than a
-// statement. This type lets only a few calls connect, and each call takes the first connection that becomes free.
+// statement. This type lets one call connect at a time, and each call takes the first connection that becomes free. An
+// attempt stops counting after slowLogin, because it may be waiting for a dead node, whereas the next one may reach a live
+// node.
 type waiters[Conn any] struct {
 	login   func() (Conn, error) // may return an idle connection; must return when the pool is closed
 	release func(Conn)           // makes a connection idle
@@ -32,16 +29,17 @@ type waiters[Conn any] struct {
 // waitList is where the calls of one kind wait.
 type waitList[Conn any] struct {
 	logins *semaphore.Weighted
-	freed  chan Conn // unbuffered, so that a send succeeds only if a call is waiting
+	calls  chan func(Conn) // unbuffered; a waiting call offers the function that hands it a connection
 }
 
 func newWaiters[Conn any](login func() (Conn, error), release func(Conn)) *waiters[Conn] {
+	one := semaphore.NewWeighted(1)
 	return &waiters[Conn]{
 		login: login, release: release,
 		// Renewals are few, and must not wait behind logins that hang.
-		renewals: waitList[Conn]{semaphore.NewWeighted(poolSize), make(chan Conn)},
-		releases: waitList[Conn]{semaphore.NewWeighted(parallelLogins), make(chan Conn)},
-		others:   waitList[Conn]{semaphore.NewWeighted(parallelLogins), make(chan Conn)},
+		renewals: waitList[Conn]{semaphore.NewWeighted(poolSize), make(chan func(Conn))},
+		releases: waitList[Conn]{one, make(chan func(Conn))},
+		others:   waitList[Conn]{one, make(chan func(Conn))},
 	}
 }
 
@@ -75,9 +73,14 @@ func (w *waiters[Conn]) wait(ctx context.Context, list waitList[Conn]) (Conn, er
 	if !started {
 		return none, errClosed
 	}
+	freed := make(chan Conn, 1)
+	hand := func(conn Conn) {
+		cancel() // before the login that has opened conn ends, or this call would start the next one for nobody
+		freed <- conn
+	}
 	select {
-	case conn := <-list.freed:
-		return conn, nil
+	case list.calls <- hand:
+		return <-freed, nil
 	case r := <-own:
 		return r.conn, r.err
 	case <-ctx.Done():
@@ -87,9 +90,10 @@ func (w *waiters[Conn]) wait(ctx context.Context, list waitList[Conn]) (Conn, er
 
 // give hands a connection to a waiting call, or makes it idle. Renewals come first, then releases.
 func (w *waiters[Conn]) give(conn Conn) {
-	for _, freed := range []chan Conn{w.renewals.freed, w.releases.freed, w.others.freed} {
+	for _, calls := range []chan func(Conn){w.renewals.calls, w.releases.calls, w.others.calls} {
 		select {
-		case freed <- conn:
+		case hand := <-calls:
+			hand(conn)
 			return
 		default:
 		}

@@ -46,7 +46,7 @@ func TestWaitingForAConnection(t *testing.T) {
 			burst.Go(func() { assert.NoError(t, call(w, w.others, 1100*time.Millisecond)) })
 		}
 		burst.Wait()
-		assert.EqualValues(t, 2*parallelLogins, logins.Load())
+		assert.EqualValues(t, 2, logins.Load())
 	})
 	run("a renewal gets the next connection that becomes free", time.Second, func(t *testing.T, w *waiters[int32], _ *atomic.Int32) {
 		var burst sync.WaitGroup
@@ -61,8 +61,13 @@ func TestWaitingForAConnection(t *testing.T) {
 		for began := time.Now(); time.Since(began) < 2*slowLogin-time.Second; {
 			require.ErrorIs(t, call(w, w.others, 70*time.Millisecond), context.DeadlineExceeded)
 		}
-		assert.EqualValues(t, 2*parallelLogins, logins.Load())
-		require.Error(t, call(w, w.releases, time.Millisecond))
-		assert.EqualValues(t, 2*parallelLogins+1, logins.Load(), "a release does not wait for the logins of other calls")
+		assert.EqualValues(t, 2, logins.Load())
+		require.Error(t, call(w, w.renewals, time.Millisecond))
+		assert.EqualValues(t, 3, logins.Load(), "a renewal does not wait for the logins of other calls")
+	})
+	run("a call takes over a login whose own call has left", time.Second, func(t *testing.T, w *waiters[int32], logins *atomic.Int32) {
+		require.Error(t, call(w, w.others, time.Millisecond))
+		require.NoError(t, call(w, w.releases, time.Minute))
+		assert.EqualValues(t, 1, logins.Load())
 	})
 }

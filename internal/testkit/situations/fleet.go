@@ -36,21 +36,22 @@ type Fleet struct {
 }
 
 const (
+	longTTL      = 10 * time.Minute
 	stall        = 2 * time.Second
 	requestEvery = 200 * time.Millisecond
 )
 
 // Test takes the fleet through a commit stall, a network stall and a restart, and watches it from the application's side.
 func (f Fleet) Test(t *testing.T) {
-	r := &fleetRun{Fleet: f, t: t}
-	for range pace.Scale(40, 8) {
-		// The held lock is renewed during each fault, and outlasts a slow restart.
-		c, err := mutex.New(f.Open(), mutex.Config{TTL: 10 * time.Minute, Renew: stall})
-		require.NoError(t, err)
-		t.Cleanup(func() { assert.NoError(t, c.Close(context.Background())) })
-		r.clients = append(r.clients, c)
+	// One lock is renewed during each fault, and outlasts a slow restart.
+	holder, err := mutex.New(f.Open(), mutex.Config{TTL: longTTL, Renew: stall})
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, holder.Close(context.Background())) })
+	r := &fleetRun{Fleet: f, t: t, clients: []*mutex.Client{holder}}
+	for len(r.clients) < pace.Scale(40, 8) {
+		r.clients = append(r.clients, newClient(t, f.Open()))
 	}
-	held, err := r.clients[0].Lock(t.Context(), "held")
+	held, err := holder.Lock(t.Context(), "held")
 	require.NoError(t, err)
 	defer func() { assert.NoError(t, held.Unlock()) }()
 	r.settle("the start")
@@ -71,7 +72,7 @@ type fleetRun struct {
 }
 
 func (r *fleetRun) request(c *mutex.Client) {
-	g, err := c.Lock(r.t.Context(), fmt.Sprint("order/", r.names.Add(1)), mutex.WithWait(5*time.Minute))
+	g, err := c.Lock(r.t.Context(), fmt.Sprint("order/", r.names.Add(1)), mutex.WithTTL(longTTL), mutex.WithWait(longTTL))
 	if assert.NoError(r.t, err) {
 		assert.NotErrorIs(r.t, g.Unlock(), mutex.ErrLost) // it may time out on a busy machine
 	}

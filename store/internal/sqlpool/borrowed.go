@@ -273,5 +273,6 @@ func (*borrowedSessions) irreplaceable() bool  { return false }
 func (*borrowedSessions) trim(int) bool        { return false }
 func (*borrowedSessions) spare(store.Claim)    {}
 func (*borrowedSessions) held(store.Claim)     {}
+func (*borrowedSessions) renewing(store.Claim) {}
 func (*borrowedSessions) released(store.Claim) {}
 func (*borrowedSessions) close() error         { return nil }

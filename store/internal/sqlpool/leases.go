@@ -60,13 +60,22 @@ func (o *ownSessions) released(c store.Claim) {
 	delete(o.renewed, c.Owner)
 }
 
-func (o *ownSessions) spare(c store.Claim) {
+func (o *ownSessions) renewing(c store.Claim) {
 	if !hasHolder(c) {
 		return
 	}
+	o.held(c)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.renewed.add(c)
+}
+
+func (o *ownSessions) spare(c store.Claim) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if _, held := o.renewed[c.Owner]; !held {
+		return
+	}
 	refused := o.growth.failure != nil && time.Since(o.growth.ended) < retryReplacement
 	backingOff := c.TTL >= shortLease && time.Now().Before(o.growth.backoffEnd)
 	if o.count < min(withSpare, o.size) && len(o.growth.logins) == 0 && !refused && !backingOff {

@@ -241,7 +241,7 @@ func TestTrim(t *testing.T) {
 			o.put(s, worked)
 		}
 		c := store.Claim{Name: "job", Owner: store.NewOwner("test"), TTL: time.Minute}
-		o.spare(c)
+		o.renewing(c)
 		assert.True(t, o.trim(1))
 		assert.EqualValues(t, 2, server.open.Load())
 		o.released(c)

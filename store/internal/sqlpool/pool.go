@@ -122,16 +122,26 @@ func (p *Pool) Stats() sql.DBStats { return p.db.Stats() }
 // LoggingIn reports whether a new session is being opened.
 func (p *Pool) LoggingIn() bool { return p.sessions.loggingIn() }
 
-// Held records that a lease was granted or is being renewed. The pool keeps a session open until the lease is released
+// Held records that a lease was granted. The pool keeps a session open until the lease is released
 // or expires, however long the time between its renewals is.
 func (p *Pool) Held(c store.Claim) { p.sessions.held(c) }
 
-// Released undoes [Pool.Held] and [Pool.Spare].
+// Released undoes [Pool.Held] and [Pool.Renewing].
 func (p *Pool) Released(c store.Claim) { p.sessions.released(c) }
 
-// Spare opens a second session, if there is none, for the renewals of a lease, until it ends. If the first session
-// hangs, a renewal then does not have to wait for a login, which can take seconds.
-func (p *Pool) Spare(c store.Claim) { p.sessions.spare(c) }
+// Renewing is like [Pool.Held], for a renewal. Call it before the statement, because a later call could undo a release that
+// overtakes the renewal.
+func (p *Pool) Renewing(c store.Claim) { p.sessions.renewing(c) }
+
+// Renewed records the result of a renewal. If the lease is still held, the pool opens a spare session, and keeps it until
+// the lease ends. If the first session hangs, a renewal then does not have to wait for a login, which can take seconds.
+func (p *Pool) Renewed(c store.Claim, result store.Result) {
+	if errors.Is(result.Err, store.ErrLost) {
+		p.sessions.released(c)
+	} else {
+		p.sessions.spare(c)
+	}
+}
 
 // CloseIdle closes the connections that no call is using, unless they belong to the application.
 func (p *Pool) CloseIdle() {

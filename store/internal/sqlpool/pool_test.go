@@ -19,6 +19,8 @@ import (
 	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
+var job = store.Claim{Name: "job", Owner: "web/1", TTL: time.Second}
+
 func ask(ctx context.Context, p *Pool, c Call) error {
 	return p.Query(ctx, c, func() {}, func(*sql.Rows) error { return nil })
 }
@@ -107,7 +109,8 @@ func TestSlowLoginsDoNotExceedMaxConns(t *testing.T) {
 		}
 		finish()
 		synctest.Wait()
-		p.Spare(store.Claim{Name: "job", Owner: "web/1", TTL: time.Second})
+		p.Renewing(job)
+		p.Renewed(job, store.Result{})
 		synctest.Wait()
 		assert.EqualValues(t, 3, s.logins.Load())
 		assert.EqualValues(t, 1, s.open.Load())
@@ -128,7 +131,8 @@ func TestCallerWhoLeavesDoesNotCostTheLastSession(t *testing.T) {
 		defer p.Close()
 		require.NoError(t, ask(t.Context(), p, Call{Priority: Renewing}))
 		refused.Store(true)
-		p.Spare(store.Claim{Name: "job", Owner: "web/1", TTL: time.Second})
+		p.Renewing(job)
+		p.Renewed(job, store.Result{})
 		synctest.Wait()
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
@@ -172,5 +176,27 @@ func TestCloseLetsWorkFinishForASecond(t *testing.T) {
 				assert.Zero(t, s.open.Load())
 			})
 		}
+	}
+}
+
+func TestOnlyALeaseThatIsStillHeldGetsASpareSession(t *testing.T) {
+	for _, test := range []struct {
+		overtaken bool // by its release
+		result    error
+		sessions  int64
+	}{{false, nil, 2}, {true, nil, 1}, {false, store.ErrLost, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &server{}
+			p := Open(s, Config{Engine: engine})
+			defer p.Close()
+			p.Renewing(job)
+			require.NoError(t, ask(t.Context(), p, Call{Priority: Renewing}))
+			if test.overtaken {
+				p.Released(job)
+			}
+			p.Renewed(job, store.Result{Err: test.result})
+			synctest.Wait()
+			assert.Equal(t, test.sessions, s.open.Load(), "%+v", test)
+		})
 	}
 }

@@ -26,6 +26,7 @@ type sessions interface {
 	loggingIn() bool
 	spare(store.Claim)
 	held(store.Claim)
+	renewing(store.Claim)
 	released(store.Claim)
 	close() error
 }
