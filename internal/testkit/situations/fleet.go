@@ -89,19 +89,20 @@ func (r *fleetRun) disturb(fault string, begin func() (undo func())) {
 		}
 		time.Sleep(requestEvery)
 	}
-	during := r.Sessions()
+	// If the machine is so busy that calls take seconds, the stores rightly open further sessions for their releases.
+	check := func(when string) (onTime bool) {
+		n, sessions, took := len(r.clients), r.Sessions(), time.Since(began)
+		r.t.Logf("%s %s, at %v: %d sessions", when, fault, took.Round(time.Millisecond), sessions)
+		if onTime = took < stall*5/2; onTime {
+			assert.LessOrEqual(r.t, sessions, 2*n+n/4, "%s %s, each process has about one more session", when, fault)
+		}
+		return onTime
+	}
+	check("during")
 	undo()
 	requests.Wait()
-	after, login := r.Sessions(), r.Bystander()
-	r.t.Logf("%s: %d sessions during it, and %d after it", fault, during, after)
-
-	// If the machine is so busy that the backlog takes seconds, the stores see another stall, and may add another session.
-	if took := time.Since(began); took > 3*stall {
-		r.t.Logf("%s and its backlog took %v, so only the recovery is checked", fault, took)
-	} else {
-		n := len(r.clients)
-		assert.LessOrEqual(r.t, max(during, after), 2*n+n/4, "%s adds about one session to each process", fault)
-		assert.NoError(r.t, login, "the application right after %s", fault)
+	if check("right after") {
+		assert.NoError(r.t, r.Bystander(), "the application right after %s", fault)
 	}
 	r.settle(fault)
 }
