@@ -414,7 +414,7 @@ func TestMaxInFlight(t *testing.T) {
 				})
 			}
 			time.Sleep(time.Second)
-			assert.EqualValues(t, limit, r.faults.Calls(faultstore.Acquire))
+			assert.Equal(t, limit, r.faults.Calls(faultstore.Acquire))
 			callers.Wait()
 		})
 	}
