@@ -146,11 +146,11 @@ const ruleBlocked = "independent-claims rule: a row that another transaction has
 
 // lockedCases check what a store does while another transaction has locked a row.
 var lockedCases = []testCase{
-	{name: "Renew handles the other claims", run: func(s *suite) { aroundLockedRow(s, s.renewAll) }},
-	{name: "Release handles the other claims", run: func(s *suite) { aroundLockedRow(s, s.releaseAll) }},
+	{name: "Renew handles the other claims", methodsOnly: true, run: func(s *suite) { aroundLockedRow(s, s.renewAll) }},
+	{name: "Release handles the other claims", methodsOnly: true, run: func(s *suite) { aroundLockedRow(s, s.releaseAll) }},
 	{name: "its name is not granted, but others are", run: func(s *suite) {
 		holder := s.take("job")
-		unlock := s.h.LockRow(s.T, s.st, holder.Name)
+		unlock := s.h.LockRow(s.T, s.opened, holder.Name)
 		s.grant(claim("free", long))
 		err := s.try(claim("job", s.h.Short))
 		unlock()
@@ -159,7 +159,7 @@ var lockedCases = []testCase{
 	}},
 	{name: "Survey does not wait", needs: surveyor, run: func(s *suite) {
 		s.grant(claim("job", long))
-		defer s.h.LockRow(s.T, s.st, "job")()
+		defer s.h.LockRow(s.T, s.opened, "job")()
 		found, err := s.surveyor().Survey(s.Context(), []string{"job", "free"})
 		require.NoError(s, err, "read-only-survey rule: Survey waits for no locked row")
 		require.Contains(s, found.Free, "free", "read-only-survey rule: Survey waits for no locked row")
@@ -169,7 +169,7 @@ var lockedCases = []testCase{
 // aroundLockedRow sends a batch of three claims, of which the second one has a locked row.
 func aroundLockedRow(s *suite, send func([]store.Claim) []store.Result) {
 	claims := s.takeAll("a", "b", "c")
-	defer s.h.LockRow(s.T, s.st, "b")()
+	defer s.h.LockRow(s.T, s.opened, "b")()
 	results := send(claims)
 	require.NoError(s, results[0].Err, ruleBlocked)
 	require.NoError(s, results[2].Err, ruleBlocked)

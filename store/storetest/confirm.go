@@ -18,7 +18,7 @@ func confirms(t *testing.T, h Harness) {
 	}
 	h.Exec(t, func(t *testing.T) {
 		st, catchUp := h.OpenReplicated(t)
-		s := &suite{T: t, h: h, st: st}
+		s := newSuite(t, h, st, methods)
 		confirmer, ok := store.As[store.Confirmer](st)
 		require.True(s, ok && confirmer.Replicas() > 0, "the store is not a store.Confirmer with replicas")
 		shows := func(leases []store.Lease, want ...time.Time) {

@@ -14,6 +14,9 @@
 // That is enough for a store with a real clock. The other fields of [Harness] enable more checks, for example with a
 // second client for the same data, a clock that can be stepped, a locked row or a replica.
 //
+// The stores of this module also take calls through a private path, which uncontended locks use. For these stores, the
+// cases about single acquisitions and releases run a second time through that path.
+//
 // The suite does not check what happens when a statement or its response is lost, because the faults that cause this
 // differ from database to database. Each store needs its own tests for that.
 package storetest

@@ -91,7 +91,7 @@ var fenceCases = []testCase{
 
 // begin returns a transaction that ends with the case at the latest.
 func (s *suite) begin() *sql.Tx {
-	tx := s.h.Begin(s.T, s.st)
+	tx := s.h.Begin(s.T, s.opened)
 	s.Cleanup(func() { _ = tx.Rollback() })
 	return tx
 }

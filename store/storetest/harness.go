@@ -6,12 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/call"
+	"github.com/aaravsoft/leasehold/internal/testkit/callpath"
 	"github.com/aaravsoft/leasehold/store"
 )
 
 // Harness says how to open the store under test, and what it supports. Only Open is required.
 type Harness struct {
-	// Open returns an empty store, and closes it in t.Cleanup. The suite calls it once for each test case.
+	// Open returns an empty store, and closes it in t.Cleanup. The suite calls it for each run of a test case.
 	Open func(t *testing.T) store.Store
 
 	// Exec runs one test case. If it is nil, the suite calls f(t). For a store that works in a testing/synctest bubble,
@@ -111,23 +113,25 @@ func Run(t *testing.T, h Harness) {
 		name  string
 		cases []testCase
 		needs needs // what every case of the family needs
+
+		methodsOnly bool
 	}{
 		{name: "acquire", cases: acquireCases},
 		{name: "expiry", cases: expiryCases},
-		{name: "renew", cases: renewCases},
+		{name: "renew", cases: renewCases, methodsOnly: true},
 		{name: "release", cases: releaseCases},
 		{name: "tokens", cases: tokenCases},
-		{name: "batches", cases: batchCases},
+		{name: "batches", cases: batchCases, methodsOnly: true},
 		{name: "validation", cases: validationCases},
 		{name: "names", cases: nameCases},
 		{name: "metadata", cases: metadataCases},
-		{name: "inspector", cases: inspectorCases, needs: inspector},
+		{name: "inspector", cases: inspectorCases, needs: inspector, methodsOnly: true},
 		{name: "concurrency", cases: concurrencyCases},
 		{name: "waiting", cases: waitingCases, needs: queuer},
 		{name: "finish", cases: finishCases, needs: finisher},
 		{name: "jobs", cases: jobCases},
 		{name: "listen", cases: listenCases},
-		{name: "survey", cases: surveyCases, needs: surveyor},
+		{name: "survey", cases: surveyCases, needs: surveyor, methodsOnly: true},
 		{name: "passing on", cases: handoffCases, needs: passer},
 		{name: "fence", cases: fenceCases, needs: fencer},
 		{name: "locked row", cases: lockedCases, needs: rowLocks},
@@ -135,6 +139,7 @@ func Run(t *testing.T, h Harness) {
 		t.Run(family.name, func(t *testing.T) {
 			for _, c := range family.cases {
 				c.needs |= family.needs
+				c.methodsOnly = c.methodsOnly || family.methodsOnly
 				t.Run(c.name, func(t *testing.T) { c.runIn(t, h) })
 			}
 		})
@@ -163,6 +168,8 @@ type testCase struct {
 	name  string
 	needs needs
 	run   func(s *suite)
+
+	methodsOnly bool // the case is about calls that never reach a store as call records
 }
 
 func (c testCase) runIn(t *testing.T, h Harness) {
@@ -174,6 +181,7 @@ func (c testCase) runIn(t *testing.T, h Harness) {
 	c.skipIf(t, fencer, h.Begin == nil, "no Harness.Begin")
 	c.skipIf(t, rowLocks, h.LockRow == nil, "no Harness.LockRow")
 	c.skipIf(t, exactNames, h.CoarseNames, "Harness.CoarseNames")
+	hasStarter := false
 	h.Exec(t, func(t *testing.T) {
 		st := h.Open(t)
 		q, ok := store.As[store.Queuer](st)
@@ -184,8 +192,15 @@ func (c testCase) runIn(t *testing.T, h Harness) {
 		c.skipIf(t, notifier, !ok, "the store is not a store.Notifier")
 		p, ok := st.(store.Passer)
 		c.skipIf(t, passer, !ok || !p.Passes(st), "the store is not a store.Passer")
-		c.run(&suite{T: t, h: h, st: st})
+		hasStarter = call.HasStarter(st)
+		c.run(newSuite(t, h, st, methods))
 	})
+	// An uncontended lock reaches the stores of this module as a call record, and not through their methods.
+	if hasStarter && !c.methodsOnly {
+		t.Run("call records", func(t *testing.T) {
+			h.Exec(t, func(t *testing.T) { c.run(newSuite(t, h, h.Open(t), callpath.Records)) })
+		})
+	}
 }
 
 // skipIf skips a case that needs an optional feature that is missing.

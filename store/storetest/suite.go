@@ -29,9 +29,21 @@ const (
 // suite is one running case with its test, its store, and helpers.
 type suite struct {
 	*testing.T
-	h     Harness
-	st    store.Store
-	other store.Store // opened by second
+	h      Harness
+	via    entrance
+	opened store.Store // as the harness has returned it
+	st     store.Store // opened, behind the entrance
+	other  store.Store // opened by second
+}
+
+// entrance returns a store whose methods reach st in one of the ways that clients use.
+type entrance func(st store.Store) store.Store
+
+// methods is the entrance that every store has.
+func methods(st store.Store) store.Store { return st }
+
+func newSuite(t *testing.T, h Harness, st store.Store, via entrance) *suite {
+	return &suite{T: t, h: h, via: via, opened: st, st: via(st)}
 }
 
 // long is a TTL longer than any case.
@@ -265,18 +277,18 @@ func (s *suite) expire(leases ...store.Lease) {
 }
 
 // elapse waits until d has passed on the store's clock.
-func (s *suite) elapse(d time.Duration) { s.h.Elapse(s.T, s.st, d) }
+func (s *suite) elapse(d time.Duration) { s.h.Elapse(s.T, s.opened, d) }
 
 // moment waits until the store's clock shows a different time.
 func (s *suite) moment() { s.elapse(time.Millisecond + s.h.Granularity) }
 
 // step moves the store's clock without any time passing.
-func (s *suite) step(d time.Duration) { s.h.StepClock(s.T, s.st, d) }
+func (s *suite) step(d time.Duration) { s.h.StepClock(s.T, s.opened, d) }
 
 // second returns another client for the same data.
 func (s *suite) second() store.Store {
 	if s.other == nil {
-		s.other = s.h.Second(s.T, s.st)
+		s.other = s.via(s.h.Second(s.T, s.opened))
 	}
 	return s.other
 }
