@@ -1,0 +1,63 @@
+// Package promises holds every way to hold a lock to the promises of Lock.
+//
+// The suite is a table whose rows are the [ways], and whose columns are the [faults]. A cell runs one [trial] for each
+// request that its way sends, and lets the fault begin at that request. Every trial has the same checks: one holder, a
+// true result, the documented time limit, and no row left behind.
+package promises
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
+)
+
+func TestOnAvailabilityGroup(t *testing.T) {
+	sample := pace.Size(7, len(faults)) // A short run has one cell in this many, from every row and every column.
+	for row, w := range ways {
+		t.Run(w.name, func(t *testing.T) {
+			t.Parallel()
+			for column, f := range faults {
+				t.Run(f.name, func(t *testing.T) {
+					if reason := w.except[f.name]; reason != "" {
+						t.Skip("does not apply: ", reason)
+					}
+					if (row+column)%sample != 0 {
+						pace.Once(t)
+					}
+					synctest.Test(t, func(t *testing.T) { runCell(t, openGroup(t), w, f) })
+				})
+			}
+		})
+	}
+}
+
+func TestOnRealDatabases(t *testing.T) {
+	pace.Once(t)
+	for name, open := range map[string]func(*testing.T) *database{"PostgreSQL": openPostgres, "MySQL": openMySQL, "SQLite": openSQLite} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db := open(t)
+			for _, w := range ways {
+				for _, f := range faults {
+					if f.instant && !w.fakeTimeOnly {
+						t.Run(w.name+"/"+f.name, func(t *testing.T) { runCell(t, db, w, f) })
+					}
+				}
+			}
+		})
+	}
+}
+
+// runCell lets the fault begin at each step in turn, until the way has no more steps.
+func runCell(t *testing.T, db *database, w way, f fault) {
+	for step := 1; !t.Failed(); step++ {
+		c := newTrial(t, db, w, f, step)
+		if c.run(); !c.hit.Load() {
+			require.Greater(t, step, 1, "the fault has never begun")
+			return
+		}
+	}
+}
