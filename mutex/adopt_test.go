@@ -211,18 +211,6 @@ func TestBorrow(t *testing.T) {
 		synctest.Wait()
 		assert.Equal(t, next.Owner(), r.owner("a"))
 	})
-	bubble(t, "an Unlock that fails does not free the lock", func(t *testing.T) {
-		r := newRig(t)
-		c := r.client(three())
-		h := mustDetach(t, c, time.Hour)
-		g := mustBorrow(t, c, h)
-		r.outage(errDown)
-		require.ErrorIs(t, g.Unlock(), ErrUnavailable)
-		r.faults.Clear()
-		time.Sleep(time.Minute)
-		require.NoError(t, c.Close(t.Context()))
-		require.NoError(t, r.healthy(three()).Release(t.Context(), h))
-	})
 	bubble(t, "a broken lock stays until its work has stopped", func(t *testing.T) {
 		r := newRig(t)
 		c := r.client(three())

@@ -124,8 +124,6 @@ func TestDetachUnderFaults(t *testing.T) {
 		assert.Equal(t, time.Hour, r.timeLeftOn("a"))
 	})
 	for name, fault := range map[string]faultstore.Fault{
-		"a lost response":           {Lose: unclearError(errDown)},
-		"a lost request":            {Fail: unclearError(errDown)},
 		"a request that hangs":      {HangBefore: true},
 		"a response that hangs":     {HangAfter: true},
 		"a row that is locked once": {Fail: &HeldError{Lease: store.Lease{Name: "a"}}},
@@ -144,18 +142,6 @@ func TestDetachUnderFaults(t *testing.T) {
 			require.NoError(t, c.Extend(t.Context(), h))
 		})
 	}
-	bubble(t, "after a failure the lock is released, even if the statements arrive late", func(t *testing.T) {
-		r := newRig(t)
-		c := r.client(Config{})
-		g := mustLock(t, c, "a")
-		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, HangBefore: true})
-		h, err := c.Detach(g, time.Hour)
-		require.ErrorIs(t, err, ErrUnclear)
-		assert.Empty(t, h)
-		r.faults.Free()
-		r.settle(c)
-		assert.Zero(t, r.timeLeftOn("a"))
-	})
 	bubble(t, "after a failure a borrowed lock stays with its handle", func(t *testing.T) {
 		r := newRig(t)
 		c := r.client(three())

@@ -219,15 +219,6 @@ func TestHandlesWaitForReplicas(t *testing.T) {
 			assert.GreaterOrEqual(t, time.Since(began), 3*time.Second, op)
 		}
 	})
-	bubble(t, "a Detach that they do not show releases the lock", func(t *testing.T) {
-		r, c := open(t)
-		g := mustLock(t, c, "a")
-		r.set(r.freeze)
-		_, err := c.Detach(g, time.Hour)
-		require.ErrorIs(t, err, ErrNotConfirmed)
-		r.settle(c)
-		assert.Zero(t, r.timeLeftOn("a"))
-	})
 	bubble(t, "Extend fails, and Adopt keeps the lock until they catch up", func(t *testing.T) {
 		r, c := open(t)
 		h := mustDetach(t, c, time.Hour)

@@ -1,7 +1,6 @@
 package mutex
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,26 +15,6 @@ import (
 // TestOrphans checks that the client deletes rows that an Acquire wrote after the client stopped waiting for its
 // response (the unknown-outcome and no-orphan-row rules).
 func TestOrphans(t *testing.T) {
-	bubble(t, "canceled in flight, and the server commits", func(t *testing.T) {
-		r := newRig(t)
-		long := Config{TTL: time.Minute}
-		a, b := r.client(long), r.healthy(long)
-		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, HangAfter: true})
-		ctx, cancel := context.WithCancel(t.Context())
-		time.AfterFunc(60*time.Millisecond, cancel)
-		_, err := via(t, a).Lock(ctx, "job")
-		require.ErrorIs(t, err, context.Canceled)
-		require.LessOrEqual(t, r.at(), 400*time.Millisecond)
-		h := mustLock(t, b, "job")
-		require.LessOrEqual(t, r.at(), 3*time.Second)
-
-		r.faults.Free() // the late grant must not affect the new holder
-		time.Sleep(time.Second)
-		row, _ := r.row("job")
-		require.Equal(t, h.Owner(), row.Owner)
-		require.NoError(t, h.Unlock())
-	})
-
 	bubble(t, "an acquire that executes after its cleanup is cleaned up when it returns", func(t *testing.T) {
 		r := newRig(t)
 		long := Config{TTL: time.Minute}

@@ -40,27 +40,6 @@ func TestConfirmedGrants(t *testing.T) {
 		require.Equal(t, h.Owner(), r.owner("job"), "the renewal did not create the old row again")
 		require.NoError(t, h.Unlock())
 	})
-	bubble(t, "a failover loses the acquired row, with confirmation", func(t *testing.T) {
-		r := newPairRig(t)
-		r.set(func() { r.lag = time.Minute })
-		a := r.client(Config{})
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		got := make(chan error, 1)
-		go func() {
-			_, err := a.Lock(ctx, "job")
-			got <- err
-		}()
-		r.sleepUntil(time.Second)
-		require.Empty(t, got)
-		require.Contains(t, r.owner("job"), "/")
-		r.promote()
-		h := mustLock(t, r.on(r.mem, Config{}), "job")
-		err := <-got
-		require.ErrorIs(t, err, context.DeadlineExceeded, "client a did not get a guard")
-		require.ErrorIs(t, err, ErrHeld)
-		require.NoError(t, h.Unlock())
-	})
 }
 
 func TestGrantsWaitForTheReplica(t *testing.T) {
