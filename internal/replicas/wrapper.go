@@ -47,7 +47,7 @@ func embeddedStore(wrapper store.Store) store.Store {
 			continue
 		}
 		if value, err := v.FieldByIndexErr(field.Index); err == nil && value.CanInterface() {
-			inner, _ := value.Interface().(store.Store)
+			inner, _ := reflect.TypeAssert[store.Store](value)
 			return inner
 		}
 	}
