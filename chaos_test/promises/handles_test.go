@@ -12,7 +12,10 @@ import (
 
 const (
 	detachFor   = time.Hour
-	handleLimit = unlockLimit + tryLimit // the retries of an Unlock, and the wait for the replicas
+	handleLimit = unlockLimit + tryLimit + answered // the retries of an Unlock, and the wait for the replicas
+	adoptLimit  = waitLimit + answered
+
+	answered = 20 * 2 * latency // Requests that get a response do not count toward the limit of a call with a handle.
 )
 
 var handleWays = []way{
@@ -23,10 +26,10 @@ var handleWays = []way{
 	{name: "Extend", limit: handleLimit, noWork: true, prepare: receiveHandle, call: extend, verify: verifyExtend},
 	// After a lost response, Release cannot tell its own deletion from an adoption that has ended.
 	{name: "Release", limit: handleLimit, noWork: true, oneAttempt: true, prepare: receiveHandle, call: release, verify: verifyRelease},
-	{name: "Adopt", limit: waitLimit, release: unlockLimit, prepare: receiveHandle, call: adopt, verify: verifyAdopt},
-	{name: "Borrow", limit: waitLimit, release: unlockLimit, prepare: receiveHandle, call: borrow, verify: verifyBorrow},
+	{name: "Adopt", limit: adoptLimit, release: unlockLimit, prepare: receiveHandle, call: adopt, verify: verifyAdopt},
+	{name: "Borrow", limit: adoptLimit, release: unlockLimit, prepare: receiveHandle, call: borrow, verify: verifyBorrow},
 	{name: "Release while borrowed", limit: handleLimit, noWork: true, oneAttempt: true, fakeTimeOnly: true, prepare: lend, call: release, verify: verifyRelease},
-	{name: "Borrow while borrowed", limit: waitLimit, release: unlockLimit, fakeTimeOnly: true, prepare: lend, call: borrow, verify: verifyBorrow},
+	{name: "Borrow while borrowed", limit: adoptLimit, release: unlockLimit, fakeTimeOnly: true, prepare: lend, call: borrow, verify: verifyBorrow},
 }
 
 func lock(c *trial) {
