@@ -103,8 +103,8 @@ func (k *handleCall) findRow(ctx context.Context, first bool, harmless func(stor
 // provenRow returns the row as the node that decides about locks has it. A former primary still responds to statements
 // that change nothing, so provenRow has the node commit a row of its own, the witness, under the conditions of a grant.
 func (k *handleCall) provenRow(ctx context.Context) (store.Lease, error) {
-	c, owner := k.client, store.NewOwner("witness")
-	witness := k.newTenure(store.Claim{Name: "leasehold/" + owner, Owner: owner, TTL: min(k.timing.ttl, time.Minute)})
+	c, claim := k.client, call.NewWitness(min(k.timing.ttl, time.Minute))
+	witness := k.newTenure(claim)
 	grant, err := k.send(func(timeout time.Duration) (store.Lease, error) {
 		res := witness.AcquireWithin(ctx, timeout)
 		return res.Lease, res.Err
@@ -113,11 +113,11 @@ func (k *handleCall) provenRow(ctx context.Context) (store.Lease, error) {
 		return k.primaryRow(ctx) // A wrapper may allow only its own names, and then this is the best evidence there is.
 	}
 	if err == nil {
-		err = k.awaitReplicas(ctx, store.Lease{Name: witness.Claim().Name, Owner: owner, Expires: grant.Expires}, k.timing.confirm)
+		err = k.awaitReplicas(ctx, store.Lease{Name: claim.Name, Owner: claim.Owner, Expires: grant.Expires}, k.timing.confirm)
 	}
 	var row store.Lease
 	if err == nil {
-		row, err = k.primaryRow(ctx, witness.Claim())
+		row, err = k.primaryRow(ctx, claim)
 	}
 	if err != nil {
 		k.cleanUp(witness)

@@ -249,3 +249,42 @@ func TestAnOpenBreakerLetsLocksGoToHandles(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+func TestTheBreakerIgnoresWitnesses(t *testing.T) {
+	bubble(t, "a wrapper that rejects them does not open it", func(t *testing.T) {
+		c := newRig(t).detour(detour{acquire: func(claim store.Claim) error {
+			if claim.Name != "a" {
+				return errors.New("not a name of this service")
+			}
+			return nil
+		}})
+		h := mustDetach(t, c, time.Hour)
+		require.NoError(t, c.Release(t.Context(), h))
+		began := time.Now()
+		for range 20 {
+			require.ErrorIs(t, c.Release(t.Context(), h), ErrLost)
+		}
+		g, err := c.TryLock(t.Context(), "a")
+		require.NoError(t, err)
+		require.NoError(t, g.Unlock())
+		assert.Zero(t, time.Since(began), "calls have waited for the breaker")
+	})
+	bubble(t, "Extend and Release work while it is open", func(t *testing.T) {
+		r := newRig(t)
+		st, err := breaker.New(r.faults, breaker.Config{OpenFor: time.Minute})
+		require.NoError(t, err)
+		c := r.on(st, Config{NoBreaker: true})
+		h := mustDetach(t, c, time.Hour)
+		g := mustBorrow(t, c, h)
+		r.outage(errDown)
+		_, err = c.Lock(t.Context(), "c", WithWait(5*time.Second))
+		require.ErrorIs(t, err, ErrUnavailable)
+		r.faults.Clear()
+		assert.NoError(t, c.Extend(t.Context(), h))
+		require.NoError(t, g.Unlock())
+		require.NoError(t, c.Release(t.Context(), h))
+		require.ErrorIs(t, c.Release(t.Context(), h), ErrLost)
+		_, err = st.Acquire(t.Context(), store.Claim{Name: "c", Owner: "witness/1", TTL: time.Second})
+		require.ErrorIs(t, err, breaker.ErrOpen)
+	})
+}

@@ -3,6 +3,7 @@ package call
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/aaravsoft/leasehold/store"
@@ -31,6 +32,17 @@ func (c *Calls) PrimaryRow(ctx context.Context, timeout time.Duration, name stri
 		}
 	}
 	return results[0].Lease, nil
+}
+
+// NewWitness returns the claim for a short-lived row that protects nothing. Writing it proves that a node can commit.
+func NewWitness(ttl time.Duration) store.Claim {
+	owner := store.NewOwner("witness")
+	return store.Claim{Name: "leasehold/" + owner, Owner: owner, TTL: ttl}
+}
+
+// IsWitness reports whether a claim comes from [NewWitness]. A wrapper may have put a prefix before its name.
+func IsWitness(c store.Claim) bool {
+	return strings.HasPrefix(c.Owner, "witness/") && strings.HasSuffix(c.Name, c.Owner)
 }
 
 var errWitnessGone = errors.New("a row that was just written is gone, perhaps because of a failover")

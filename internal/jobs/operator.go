@@ -231,8 +231,7 @@ func (o *Operator) confirm(ctx context.Context, name string, wanted func(store.L
 	if o.Replicas == nil {
 		return nil
 	}
-	owner, sent := store.NewOwner("witness"), clock.Read()
-	c := store.Claim{Name: "leasehold/" + owner, Owner: owner, TTL: limits.WholeMillis(o.ConfirmLimit + o.limit)}
+	c, sent := call.NewWitness(limits.WholeMillis(o.ConfirmLimit+o.limit)), clock.Read()
 	witness, err := o.acquire(ctx, c)
 	if err != nil {
 		return err

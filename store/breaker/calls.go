@@ -9,7 +9,7 @@ import (
 )
 
 // Acquire calls the Acquire method of the wrapped store. While the breaker is open, it fails at once with [ErrOpen],
-// unless the claim gives a held lock to a handle.
+// unless the claim gives a held lock to a handle, or checks what has become of such a lock.
 func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
 	t, admitted := s.admitClaim(c)
 	if !admitted {
@@ -21,6 +21,11 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 // admitClaim decides whether an Acquire is sent. A handoff to a handle takes the place of a held lock's Release, so it is
 // always sent (the held-locks-first rule), although perhaps without a trial.
 func (s *Store) admitClaim(c store.Claim) (t *trial, admitted bool) {
+	// Extending or releasing a detached lock may need a witness. Its failure does not count, because a wrapper that allows
+	// only its own names rejects every witness.
+	if call.IsWitness(c) {
+		return nil, true
+	}
 	if c.Predecessor != "" && handle.KindOf(c.Owner) == handle.Detached {
 		return s.admitHeld(), true
 	}
