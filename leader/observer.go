@@ -126,7 +126,7 @@ func (o *Observer) await(ctx context.Context) *reading {
 func (o *Observer) read(ctx context.Context, r *reading) {
 	term, err := o.term(ctx)
 	if err != nil {
-		err = fmt.Errorf("leader: who leads %q: %w", o.name, progress.MarkRequest(err, progress.Unstated)) // A read commits nothing.
+		err = progress.MarkWrapper(fmt.Errorf("leader: who leads %q: %w", o.name, err), progress.Unstated) // A read commits nothing.
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()

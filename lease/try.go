@@ -18,7 +18,7 @@ import (
 // If this Lease already holds the lease, TryAcquire does the same as [Lease.TryRenew]. In particular, it returns
 // ErrLost once if the lease was lost, because your work under the old lease must stop before a new hold can begin.
 func (l *Lease) TryAcquire(ctx context.Context) error {
-	return progress.MarkRequest(l.tryAcquire(ctx), progress.Unstated)
+	return progress.LeaseOnly(l.tryAcquire(ctx))
 }
 
 func (l *Lease) tryAcquire(ctx context.Context) error {
@@ -79,7 +79,7 @@ func (l *Lease) acquire(ctx context.Context, t *tenure.Tenure) error {
 // [store.ErrLost] is final: stop your work immediately, and then call [Lease.TryRelease]. Any other error says nothing
 // about the lease, so you can retry while [Lease.Remaining] is positive.
 func (l *Lease) TryRenew(ctx context.Context) error {
-	return progress.MarkRequest(l.tryRenew(ctx), progress.Started)
+	return progress.LeaseOnly(l.tryRenew(ctx))
 }
 
 func (l *Lease) tryRenew(ctx context.Context) error {
@@ -154,7 +154,7 @@ func (l *Lease) renewed(t *tenure.Tenure, sent clock.Instant, row store.Lease, e
 // TryRelease also works if ctx is already canceled, which is common in a deferred call. Only the usual timeout applies
 // then.
 func (l *Lease) TryRelease(ctx context.Context) error {
-	return progress.MarkRequest(l.tryRelease(ctx), progress.Started)
+	return progress.LeaseOnly(l.tryRelease(ctx))
 }
 
 func (l *Lease) tryRelease(ctx context.Context) error {

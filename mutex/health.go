@@ -59,5 +59,5 @@ func (c *Client) probeStore(ctx context.Context) error {
 	if errors.Is(err, store.ErrLost) {
 		return nil // expected, because nothing was held
 	}
-	return progress.MarkRequest(err, progress.Started)
+	return progress.LeaseOnly(err)
 }

@@ -57,8 +57,8 @@ func MarkWrapper(wrapper error, s State) error {
 }
 
 // MarkRequest is like [Mark] for the calls that return the store's own error, such as Unlock. Applications assert the
-// type of that error, so the mark goes inside a copy of it. An error of another class than [store.ErrUnavailable] is
-// returned unchanged.
+// type of that error, so the mark goes inside a copy of it. An error that has the state already, as those of this
+// module's stores usually do, is returned unchanged. So is an error of another class than [store.ErrUnavailable].
 func MarkRequest(err error, s State) error {
 	if !errors.Is(err, store.ErrUnavailable) || Of(err) == s {
 		return err
@@ -70,6 +70,15 @@ func MarkRequest(err error, s State) error {
 	copied := *original
 	copied.Err = requestCause{original, s}
 	return &copied
+}
+
+// LeaseOnly returns the error of a request that changes only a lease, so that its unknown outcome is never taken for that of
+// a commit.
+func LeaseOnly(err error) error {
+	if Of(err) == Unknown {
+		return MarkRequest(err, Started)
+	}
+	return err
 }
 
 // requestCause stands for the Err of an error that [MarkRequest] has copied.
@@ -103,6 +112,9 @@ func Of(err error) State {
 
 // ofUnavailable returns the state of a failed request. An unknown outcome counts as that of a commit, unless the code that
 // sent the request has stated otherwise. The opposite default could run a job twice.
+//
+// The exceptions are the three methods of [store.Store], which never commit an application's work. Applications get their
+// errors directly from a store, or build them in tests, and then no call of this module can state anything.
 func ofUnavailable(e *store.UnavailableError) State {
 	if e == nil {
 		return Unstated
@@ -110,7 +122,11 @@ func ofUnavailable(e *store.UnavailableError) State {
 	if cause, ok := e.Err.(requestCause); ok { //nolint:errorlint // a deeper mark belongs to another request
 		return cause.state
 	}
-	if e.Unclear {
+	switch {
+	case e.Op == "acquire":
+	case e.Op == "release", e.Op == "renew" && e.Unclear:
+		return Started
+	case e.Unclear:
 		return Unknown
 	}
 	return Unstated

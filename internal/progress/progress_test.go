@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"maps"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -27,36 +28,41 @@ var errTimeout = &store.UnavailableError{Op: "commit", Unclear: true, Err: error
 type failing struct {
 	*memory.Store
 	down atomic.Bool
+	fail func(op string) error
 }
 
 func (s *failing) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
 	if s.down.Load() {
-		return store.Lease{}, errTimeout
+		return store.Lease{}, s.fail("acquire")
 	}
 	return s.Store.Acquire(ctx, c)
 }
 
 func (s *failing) Release(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
 	if s.down.Load() {
-		return nil, errTimeout
+		return nil, s.fail("release")
 	}
 	return s.Store.Release(ctx, claims)
 }
 
-func (*failing) Renew(context.Context, []store.Claim) ([]store.Result, error) { return nil, errTimeout }
+func (s *failing) Renew(context.Context, []store.Claim) ([]store.Result, error) {
+	return nil, s.fail("renew")
+}
 
-func (*failing) Get(context.Context, string) (store.Lease, error) { return store.Lease{}, errTimeout }
+func (s *failing) Get(context.Context, string) (store.Lease, error) {
+	return store.Lease{}, s.fail("get")
+}
 
-func (*failing) List(context.Context, string) iter.Seq2[store.Lease, error] {
-	return func(yield func(store.Lease, error) bool) { yield(store.Lease{}, errTimeout) }
+func (s *failing) List(context.Context, string) iter.Seq2[store.Lease, error] {
+	return func(yield func(store.Lease, error) bool) { yield(store.Lease{}, s.fail("list")) }
 }
 
 func errorOf[T any](_ T, err error) error { return err }
 
 // failures returns the errors of many calls during an outage: those that wrap the store's error, and those that have
 // its type.
-func failures(t *testing.T) (wrapped, bare map[string]error) {
-	ctx, st := t.Context(), &failing{Store: memory.New()}
+func failures(t *testing.T, fail func(op string) error) (wrapped, bare map[string]error) {
+	ctx, st := t.Context(), &failing{Store: memory.New(), fail: fail}
 	c, err := mutex.New(st, mutex.Config{NoBreaker: true})
 	require.NoError(t, err)
 	defer c.Close(ctx)
@@ -93,7 +99,7 @@ func isRetried(t *testing.T, err error) bool {
 
 func TestJobKeepsItsRetryUnlessItMayHaveCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		wrapped, bare := failures(t)
+		wrapped, bare := failures(t, func(string) error { return errTimeout })
 		for _, errs := range []map[string]error{wrapped, bare} {
 			for call, err := range errs {
 				require.ErrorIs(t, err, store.ErrUnavailable, call)
@@ -106,7 +112,7 @@ func TestJobKeepsItsRetryUnlessItMayHaveCommitted(t *testing.T) {
 
 func TestStateAddsNoLayerAroundTheStoresError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		wrapped, bare := failures(t)
+		wrapped, bare := failures(t, func(string) error { return errTimeout })
 		for call, err := range wrapped {
 			bare[call] = errors.Unwrap(err)
 		}
@@ -120,9 +126,30 @@ func TestStateAddsNoLayerAroundTheStoresError(t *testing.T) {
 	})
 }
 
-func TestOpDecidesNothing(t *testing.T) {
-	for _, op := range []string{"", "acquire", "release", "commit"} {
-		require.Equal(t, progress.Unstated, progress.Of(&store.UnavailableError{Op: op}))
-		require.Equal(t, progress.Unknown, progress.Of(&store.UnavailableError{Op: op, Unclear: true}))
+func TestStateOfAnErrorThatNoCallHasMarked(t *testing.T) {
+	for op, want := range map[string]struct{ failed, unclear progress.State }{
+		"acquire": {progress.Unstated, progress.Unstated},
+		"renew":   {progress.Unstated, progress.Started},
+		"release": {progress.Started, progress.Started},
+		"commit":  {progress.Unstated, progress.Unknown},
+		"":        {progress.Unstated, progress.Unknown},
+	} {
+		require.Equal(t, want.failed, progress.Of(&store.UnavailableError{Op: op}), op)
+		require.Equal(t, want.unclear, progress.Of(&store.UnavailableError{Op: op, Unclear: true}), op)
+	}
+}
+
+func TestErrIsTheDriversError(t *testing.T) {
+	for _, unclear := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			wrapped, all := failures(t, func(op string) error { return &store.UnavailableError{Op: op, Unclear: unclear, Err: errTimeout.Err} })
+			maps.Copy(all, wrapped)
+			for call, err := range all {
+				down, ok := errors.AsType[*store.UnavailableError](err)
+				require.True(t, ok, call)
+				require.Same(t, errTimeout.Err, down.Err, call)
+				require.True(t, isRetried(t, err), call)
+			}
+		})
 	}
 }

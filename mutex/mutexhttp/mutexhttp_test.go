@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/progress"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/mutex/mutexhttp"
 	"github.com/aaravsoft/leasehold/mutex/mutextest"
@@ -145,7 +144,7 @@ func TestError(t *testing.T) {
 		{context.Canceled, 503, "", false},
 		{context.DeadlineExceeded, 503, "", true},
 		{errors.Join(context.DeadlineExceeded, &mutex.UnavailableError{Op: "acquire"}), 503, "1", true},
-		{errors.Join(errors.New("the work has failed"), progress.MarkRequest(&mutex.UnavailableError{Op: "release"}, progress.Started)), 503, "", true},
+		{errors.Join(errors.New("the work has failed"), &mutex.UnavailableError{Op: "release"}), 503, "", true},
 		{errors.Join(context.DeadlineExceeded, mutex.ErrHeld), 409, "1", false},
 		{&mutex.UnavailableError{Op: "commit", Unclear: true}, 503, "", true},
 		{errors.New("password=S3cret"), 500, "", true},
