@@ -1,7 +1,7 @@
 package mysql
 
 // Each write is one multi-statement batch, so it takes one round trip and one transaction, whether it carries one claim
-// or many. Except for laterSQL, all batches follow the same steps:
+// or many. All batches follow the same steps:
 //
 //  1. Put the claims into @claims, a JSON list. Strings are hex-encoded, so that nothing depends on quoting or on a
 //     character set. A single claim needs no list; see [form].
@@ -201,12 +201,9 @@ INSERT INTO {table} (name, owner, acquired, renewed, expires) SELECT ` + f.name 
 
 // laterSQL records in a next-waiter row that another waiter will poll again after the claim's ttl, so that polls are
 // spread out.
-//
-// This is the most frequent write for a contended name, and no grant depends on it, so it saves the statements of a
-// transaction. It skips the rows that it finds locked, and waits only for one that is locked just before the UPDATE.
 func laterSQL(f form) string {
-	return primaryOnly + `, @now = UTC_TIMESTAMP(6); ` + f.choose(`TRUE`) + `
-UPDATE ` + f.claimedRows() + ` SET l.renewed = ` + f.afterTTL() + f.chosenKey() + getSQL(f)
+	return begin + f.choose(`TRUE`) + readClock + `
+UPDATE ` + f.claimedRows() + ` SET l.renewed = ` + f.afterTTL() + f.chosenKey() + `;` + f.readRows() + commit + result
 }
 
 // The following batches change locks that have been granted.

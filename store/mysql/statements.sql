@@ -186,15 +186,20 @@ SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
 -- Record in the next-waiter row @name that another waiter polls again after @ttl.
 SET @name = X'61', @place = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'', @ttl
 		= 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
-		'0OFF', 'OFF0', 'OFFOFF')), 'OFF', 'read-only server'), @now = UTC_TIMESTAMP(6);
+		'0OFF', 'OFF0', 'OFFOFF')), 'OFF', 'read-only server'), wait_timeout = 1;
+/*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT IF(COUNT(*) > 0, 1, NULL) INTO @chosen FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name =
 		(@name) AND (TRUE) FOR UPDATE /*!80000 OF l */ SKIP LOCKED;
+SET @now = UTC_TIMESTAMP(6);
 UPDATE `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) SET l.renewed = CAST(@now AS DATETIME(6)) + INTERVAL @ttl
 		MICROSECOND WHERE l.name = IF((@chosen), (@name), NULL);
-SELECT UTC_TIMESTAMP(6), 0, NULL, JSON_OBJECT('1', CONCAT(IFNULL(MAX(IF(name = @name, CONCAT_WS(',', HEX(l.owner),
-		l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @place, CONCAT_WS(',',
-		HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) FROM `shop`.`leasehold_leases` AS l
-		FORCE INDEX (PRIMARY) WHERE name IN (@name, @place);
+SELECT JSON_OBJECT('1', CONCAT(IFNULL(MAX(IF(name = @name, CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed,
+		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @place, CONCAT_WS(',', HEX(l.owner), l.acquired,
+		l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE INDEX
+		(PRIMARY) WHERE name IN (@name, @place);
+COMMIT;
+SET wait_timeout = DEFAULT /*M! ; END */;
+SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
 
 -- Renew a lease.
 SET @name = X'61', @place = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'', @ttl
@@ -504,19 +509,24 @@ SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
 -- Record in the next-waiter row @name that another waiter polls again after @ttl.
 SET @claims = '[["61","","7765622f31","","",30000000,0],["62","","7765622f32","","",30000000,0]]', sql_safe_updates =
 		IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00', '0OFF', 'OFF0', 'OFFOFF')), 'OFF',
-		'read-only server'), @now = UTC_TIMESTAMP(6);
+		'read-only server'), wait_timeout = 1;
+/*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT GROUP_CONCAT(c.i) INTO @chosen FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200)
 		PATH '$[0]')) AS c STRAIGHT_JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name = UNHEX(c.name) AND
 		(TRUE) FOR UPDATE /*!80000 OF l */ SKIP LOCKED;
+SET @now = UTC_TIMESTAMP(6);
 UPDATE JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', ttl BIGINT PATH '$[5]'))
 		AS c STRAIGHT_JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) SET l.renewed = CAST(@now AS DATETIME(6)) +
 		INTERVAL c.ttl MICROSECOND WHERE l.name = IF(FIND_IN_SET(c.i, @chosen), UNHEX(c.name), NULL);
-SELECT UTC_TIMESTAMP(6), 0, NULL, JSON_OBJECTAGG(c.i, CONCAT(CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed,
-		l.expires, HEX(l.metadata)), '|', CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires))) FROM
-		JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', place VARBINARY(1200) PATH
-		'$[1]')) AS c LEFT JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
+SELECT JSON_OBJECTAGG(c.i, CONCAT(CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), '|',
+		CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires))) INTO @rows FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i
+		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', place VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
+		`shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
 	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.place = '',
 		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place));
+COMMIT;
+SET wait_timeout = DEFAULT /*M! ; END */;
+SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
 
 -- Renew a lease.
 SET @claims = '[["61","","7765622f31","","",30000000,0],["62","","7765622f32","","",30000000,0]]', sql_safe_updates =

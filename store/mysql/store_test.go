@@ -45,24 +45,19 @@ func TestOnlyAPollLooksForItsPlace(t *testing.T) {
 	}
 }
 
-func TestRefusedPollSendsSixStatements(t *testing.T) {
+func TestRefusedPollDoesNotSendTheGrantBatch(t *testing.T) {
 	h := newHome(t)
-	var statements atomic.Int64
-	now := time.Now().UnixMicro() // the clock stands still, so that the next-waiter row cannot expire
+	h.grant(h.open(), "job")
 	s := h.closing(mysql.OpenRewriting(h.url(), mysql.Config{}, func(text string) string {
-		statements.Add(int64(strings.Count(text, ";") + 1))
-		return atMicros(now, text)
+		assert.NotContains(t, text, "leasehold_leases_tokens")
+		return text
 	}))
-	h.grant(s, "job")
-	s.Settle()
-	for _, waited := range []time.Duration{2 * time.Second, time.Second} { // the next waiter, and one behind it
-		statements.Store(0)
+	for _, waited := range []time.Duration{time.Hour, time.Second} { // the next waiter, and one behind it
 		c := claim("job")
 		c.Waits, c.Waited = true, waited
 		_, err := s.Acquire(t.Context(), c)
 		require.ErrorIs(t, err, store.ErrHeld)
 	}
-	require.EqualValues(t, 6, statements.Load())
 }
 
 func TestEachUsualCallIsOneRoundTrip(t *testing.T) {
