@@ -262,12 +262,13 @@ func TestTheBreakerIgnoresWitnesses(t *testing.T) {
 		require.NoError(t, c.Release(t.Context(), h))
 		began := time.Now()
 		for range 20 {
+			time.Sleep(100 * time.Millisecond) // Only failures that span some time open the breaker.
 			require.ErrorIs(t, c.Release(t.Context(), h), ErrLost)
 		}
 		g, err := c.TryLock(t.Context(), "a")
 		require.NoError(t, err)
 		require.NoError(t, g.Unlock())
-		assert.Zero(t, time.Since(began), "calls have waited for the breaker")
+		assert.Equal(t, 2*time.Second, time.Since(began), "calls have waited for the breaker")
 	})
 	bubble(t, "Extend and Release work while it is open", func(t *testing.T) {
 		r := newRig(t)
