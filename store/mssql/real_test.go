@@ -108,6 +108,8 @@ func TestRealServer(t *testing.T) {
 
 	t.Run("a borrowed session keeps its settings", r.testBorrowedSession)
 
+	t.Run("job records are batched", r.testRecords)
+
 	t.Run("plans", r.testPlans)
 
 	t.Run("a lost race", func(t *testing.T) {
@@ -149,6 +151,25 @@ func (r realServer) testDiagnosis(t *testing.T) {
 	}
 	exec(t, r.db, "ALTER TABLE "+table+" ADD CONSTRAINT refuses_all CHECK (LeaseName = N'')")
 	assert.Contains(t, fmt.Sprint(s.Diagnose(t.Context())), "refuses_all")
+	exec(t, r.db, "ALTER TABLE "+table+" DROP CONSTRAINT refuses_all")
+	exec(t, r.db, "CREATE TRIGGER "+table+"Refuses ON "+table+" AFTER INSERT AS BEGIN THROW 50001, 'not today', 1; END")
+	assert.Contains(t, fmt.Sprint(s.Diagnose(t.Context())), "not today")
+}
+
+func (r realServer) testRecords(t *testing.T) {
+	const n = 200
+	link, over := linkTo(t, r.dsn)
+	s := onNewTable(t, r.db, over, mssql.Config{})
+	for _, metadata := range []string{`{"state":"running"}`, ` \1 \& 東京 ` + strings.Repeat(`\"`, 500) + " "} {
+		before := link.RoundTrips()
+		atOnce(n, func(i int) {
+			row, err := s.Acquire(t.Context(), store.Claim{Name: fmt.Sprint(store.Records, i), Owner: "web/1", TTL: time.Hour, Metadata: metadata, Record: true})
+			assert.NoError(t, err)
+			assert.Equal(t, metadata, row.Metadata)
+		})
+		t.Log(link.RoundTrips()-before, "round trips")
+		assert.Less(t, link.RoundTrips()-before, n)
+	}
 }
 
 // testNeighbors shares the table with other programs, both with and without READ_COMMITTED_SNAPSHOT.
