@@ -85,7 +85,7 @@ func TestRoundTrips(t *testing.T) {
 	for _, kind := range meteredServers {
 		t.Run(kind.name, func(t *testing.T) {
 			m := kind.start(t).behindProxy(t)
-			want := map[string]float64{"bare": 2, "lock": 2, "refusal": 1, "renewal": 1, "DoTx": 7, "reading DoTx": 7}
+			want := map[string]int{"bare": 2, "lock": 2, "refusal": 1, "renewal": 1, "DoTx": 7, "reading DoTx": 7}
 			switch {
 			case kind.name == "postgres":
 				want["DoTx"] = 6
@@ -100,7 +100,7 @@ func TestRoundTrips(t *testing.T) {
 				for i := range counts {
 					counts[i] = m.count(func() { repeat(t, 1, call) })["round-trips"]
 				}
-				assert.EqualValues(t, want[name], slices.Min(counts), name)
+				assert.Equal(t, want[name], int(slices.Min(counts)), name)
 			}
 		})
 	}
