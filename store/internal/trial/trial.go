@@ -96,10 +96,17 @@ func (t Target) Run(ctx context.Context) (findings []store.Finding) {
 			findings = append(findings, store.Finding{Check: step.Check, Found: proves})
 			continue
 		}
+		granted := i > 0 || how != ""
+		// All steps together take over a hundred round trips, so the caller's time can run out on a healthy server.
+		if granted && errors.Is(ctx.Err(), context.DeadlineExceeded) && errors.Is(err, context.DeadlineExceeded) {
+			return append(findings, store.Finding{Check: step.Check,
+				Found:  "not proved, and the remaining checks were not tried, because the time for the diagnosis ran out",
+				Remedy: "check again near the database, or when it is less busy; in Go, give Diagnose a later deadline"})
+		}
 		f := failure(step.Check, err)
 		f.Found = how + f.Found
 		findings = append(findings, f)
-		if i == 0 && how == "" || ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) {
+		if !granted || ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) {
 			break
 		}
 	}

@@ -124,3 +124,27 @@ func TestSlowStoreIsNoProblem(t *testing.T) {
 	}
 	assert.Contains(t, found["waiting"].Found, "not proved")
 }
+
+func TestDeadlineOfTheCallerIsNoProblemOnceAGrantHasWorked(t *testing.T) {
+	const latency = 100 * time.Millisecond
+	last := func(latency, limit time.Duration, more ...trial.Step) (f store.Finding) {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			st := flawed{Store: memory.New(), latency: latency}
+			found := trial.Target{Store: st, InTx: func(_ context.Context, f func(any) error) error { return f(nil) }, More: more}.Run(ctx)
+			f = found[len(found)-1]
+		})
+		return f
+	}
+	for limit := latency * 3 / 2; limit < 30*latency; limit += latency {
+		f := last(latency, limit)
+		require.False(t, f.Problem, "%v: %+v", limit, f)
+		require.Contains(t, f.Found, "not proved")
+	}
+	assert.True(t, last(latency, latency/2).Problem, "not even a grant has worked")
+	assert.True(t, last(0, time.Hour, trial.Step{Try: func(ctx context.Context, _ *trial.Scratch) error {
+		<-ctx.Done()
+		return &store.UnavailableError{Err: ctx.Err()}
+	}}).Problem, "a step hangs")
+}
