@@ -207,12 +207,15 @@ func (p *pool) openForScan(ctx context.Context, c *pgconn.Config, dial hosts.Dia
 	}, nil
 }
 
-// testCommitSQL commits a change for which the primary waits in the same way as for a grant. It changes nothing
-// on a logical subscriber, which is a replica although it accepts writes.
-const testCommitSQL = `SELECT ` + durable + `;
+// testCommitSQL returns a change for which the primary waits in the same way as for a grant. It changes nothing on a
+// logical subscriber of the lock table, which is a replica although it accepts writes.
+func testCommitSQL(t table, name string) string {
+	return fmt.Sprintf(`SELECT `+durable+`;
 INSERT INTO %[1]s (name, owner, acquired, renewed, expires)
-	SELECT '%[2]s', 'probe', now(), now(), now() WHERE NOT EXISTS (SELECT FROM pg_subscription_rel);
-DELETE FROM %[1]s WHERE name = '%[2]s'`
+	SELECT '%[2]s', 'probe', now(), now(), now()
+	WHERE NOT EXISTS (SELECT FROM pg_subscription_rel WHERE srrelid = to_regclass(%[3]s));
+DELETE FROM %[1]s WHERE name = '%[2]s'`, t, name, literal(t.String()))
+}
 
 // testCommit implements [hosts.Session.Commit]. If the server refuses the statement for any reason, the test passes
 // merely because the server has responded.
@@ -222,7 +225,7 @@ DELETE FROM %[1]s WHERE name = '%[2]s'`
 // scan would overlook one side of a split brain and grant locks on the other side.
 func (p *pool) testCommit(ctx context.Context, conn *pgconn.PgConn) error {
 	name := fmt.Sprint("leasehold/probe/", rand.Uint64()) //nolint:gosec // it only keeps tests from waiting for each other
-	err := conn.Exec(ctx, fmt.Sprintf(testCommitSQL, p.table, name)).Close()
+	err := conn.Exec(ctx, testCommitSQL(p.table, name)).Close()
 	switch {
 	case err != nil && mayBeApplied(err):
 		return err

@@ -380,7 +380,8 @@ SELECT count(*) FROM pg_stat_replication;
 SELECT set_config('synchronous_commit', CASE current_setting('synchronous_commit') WHEN 'off' THEN 'on'
 		ELSE current_setting('synchronous_commit') END, true) || set_config('client_min_messages', 'warning', true);
 INSERT INTO "leasehold"."leases" (name, owner, acquired, renewed, expires)
-	SELECT 'leasehold/probe/<random>', 'probe', now(), now(), now() WHERE NOT EXISTS (SELECT FROM pg_subscription_rel);
+	SELECT 'leasehold/probe/<random>', 'probe', now(), now(), now()
+	WHERE NOT EXISTS (SELECT FROM pg_subscription_rel WHERE srrelid = to_regclass('"leasehold"."leases"'));
 DELETE FROM "leasehold"."leases" WHERE name = 'leasehold/probe/<random>';
 
 -- Look for the table.

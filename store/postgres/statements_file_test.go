@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -61,7 +60,7 @@ func listReading(f *sqlfile.File, s *statements) {
 func listSetup(t *testing.T, f *sqlfile.File, leases table) {
 	f.Section("Connecting and setting up")
 	f.Add("Identify the server and its role.", identitySQL[:]...)
-	f.Add("Test whether one of several hosts can commit.", fmt.Sprintf(testCommitSQL, leases, "leasehold/probe/<random>"))
+	f.Add("Test whether one of several hosts can commit.", testCommitSQL(leases, "leasehold/probe/<random>"))
 	f.Add("Look for the table.\n$1 schema, $2 table, $3 sequence", existsSQL)
 	f.Add("Create whatever is missing.", leases.script(schemaSQL))
 	f.Add("List what is wrong with an existing table.\n$1 table, $2 sequence", differencesSQL)
