@@ -1,6 +1,7 @@
 package mssql
 
 import (
+	"context"
 	"fmt"
 	"reflect"
 	"slices"
@@ -110,5 +111,17 @@ func TestConcurrentDiagnosesLeaveOtherLocksAlone(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, rows, 1)
 		assert.Equal(t, held.Expires, rows[0].Expires)
+	})
+}
+
+func TestDistantServerIsNoProblem(t *testing.T) {
+	pace.Long(t)
+	withTable(t, func(t *testing.T, sim *mssqlsim.Server, s *Store) {
+		sim.Wire.Inject(tds.Fault{Place: tds.AtReply, Effect: tds.Delay(300 * time.Millisecond)})
+		for limit := 2 * time.Minute; limit > 12*time.Second; limit = limit * 2 / 3 {
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			assert.Empty(t, problems(s.Diagnose(ctx)), "within %v", limit)
+			cancel()
+		}
 	})
 }
