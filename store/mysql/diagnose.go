@@ -96,10 +96,15 @@ func (s *Store) diagnoseRole(ctx context.Context) []store.Finding {
 	}
 	f := store.Finding{Check: "role", Found: "this server replicates another one",
 		Remedy: "if it is a replica, connect to the primary, and set read_only here: otherwise both servers grant the same locks"}
-	if s.replication(ctx)["Slave_running"] != "" {
+	found, unseen := s.replication(ctx)
+	if found["Slave_running"] != "" {
 		return []store.Finding{f}
 	}
-	if followed, _ := s.pairs(ctx, "look for replication", followedSQL); len(followed) > 0 && s.seen.load() != galera {
+	followed, err := s.pairs(ctx, "look for replication", followedSQL)
+	if err = cmp.Or(unseen, unlessRefused(err)); err != nil {
+		return server.UnknownRole(err)
+	}
+	if len(followed) > 0 && s.seen.load() != galera {
 		f.Found = "this server has applied the transactions of another one, and has committed none of its own since"
 		return []store.Finding{f}
 	}
@@ -176,16 +181,16 @@ func (v variables) findings() (list []store.Finding) {
 }
 
 // replication returns the counters of replicationSQL that are not zero, as far as this user can tell.
-func (s *Store) replication(ctx context.Context) variables {
-	found, _ := s.pairs(ctx, "look for replication", replicationSQL)
-	threads, _ := s.pairs(ctx, "look for replication", threadsSQL)
+func (s *Store) replication(ctx context.Context) (variables, error) {
+	found, statusErr := s.pairs(ctx, "look for replication", replicationSQL)
+	threads, threadsErr := s.pairs(ctx, "look for replication", threadsSQL)
 	maps.Copy(found, threads)
-	return found
+	return found, cmp.Or(unlessRefused(statusErr), unlessRefused(threadsErr))
 }
 
 // replicated also reports semisynchronous replicas: when they are slow, the primary stops waiting for them.
 func (s *Store) replicated(ctx context.Context) string {
-	found := s.replication(ctx)
+	found, _ := s.replication(ctx) // diagnoseRole reports an error
 	if delete(found, "Slave_running"); len(found) == 0 {
 		return ""
 	}

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -32,4 +33,13 @@ func TestClusterIsKnownByItsVariables(t *testing.T) {
 			require.Equal(t, want, v.cluster(), v)
 		}
 	}
+}
+
+func TestInterruptedCheckDoesNotRuleOutAReplica(t *testing.T) {
+	s, err := Open("mysql://app@db.invalid/app", Config{})
+	require.NoError(t, err)
+	defer s.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // so the store never connects
+	require.NotEmpty(t, s.diagnoseRole(ctx))
 }

@@ -78,7 +78,10 @@ func (p *pool) inTx(ctx context.Context, f func(tx any) error) error {
 // diagnoseRole implements [server.Checks.Role].
 func (s *Store) diagnoseRole(ctx context.Context) []store.Finding {
 	var subscribed bool
-	if err := s.pool.ask(ctx, "find subscriptions", subscribedSQL, []any{s.table.String()}, &subscribed); err != nil || !subscribed {
+	if err := s.pool.ask(ctx, "find subscriptions", subscribedSQL, []any{s.table.String()}, &subscribed); err != nil && !refusesFact(err) {
+		return server.UnknownRole(err)
+	}
+	if !subscribed {
 		return nil
 	}
 	return []store.Finding{{Check: "role", Found: "this server receives the lock table by logical replication",

@@ -1,9 +1,11 @@
 package postgres
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestWildcardAmongTheStandbys(t *testing.T) {
@@ -12,4 +14,13 @@ func TestWildcardAmongTheStandbys(t *testing.T) {
 	} {
 		assert.Equal(t, want, anyStandby.MatchString(names), names)
 	}
+}
+
+func TestInterruptedCheckDoesNotRuleOutAReplica(t *testing.T) {
+	s, err := Open("postgres://app@db.invalid/app", Config{})
+	require.NoError(t, err)
+	defer s.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // so the store never connects
+	require.NotEmpty(t, s.diagnoseRole(ctx))
 }

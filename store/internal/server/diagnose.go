@@ -28,6 +28,12 @@ type Checks struct {
 	Trial func(context.Context) []store.Finding
 }
 
+// UnknownRole is the result of [Checks.Role] after a statement has failed. The server could be a replica, so the diagnosis
+// must not write.
+func UnknownRole(err error) []store.Finding {
+	return []store.Finding{{Check: "role", Found: "not checked: " + err.Error(), Remedy: "check again"}}
+}
+
 // Diagnose implements [store.Diagnoser] for st. It skips the checks that would only fail because of a problem that it
 // has already reported.
 func (s *Server) Diagnose(ctx context.Context, st Store, checks Checks) []store.Finding {
