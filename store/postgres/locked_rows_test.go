@@ -71,7 +71,7 @@ func TestLockedRows(t *testing.T) {
 		h, s := ownTable(t)
 		var claims []store.Claim
 		for i := range 20 {
-			claims = append(claims, claim(fmt.Sprint("job ", i), time.Second))
+			claims = append(claims, claim(fmt.Sprint("job ", i), time.Hour))
 			_, err := s.Acquire(t.Context(), claims[i])
 			require.NoError(t, err)
 		}
