@@ -74,7 +74,7 @@ func (all *composite) lose(loss *LostError) {
 	all.lost = loss
 	err := error(loss)
 	for _, c := range all.own {
-		c.lock.PartLoss.Store(&err)
+		c.shared.PartLoss.Store(&err)
 	}
 	all.dependents.lose(loss)
 	for _, cancel := range all.cancels {

@@ -17,11 +17,11 @@ import (
 
 // Control is the counterpart of a [Guard] for the code that renews the lease. It is safe for concurrent use.
 type Control struct {
-	grant Grant
-	clock *clock.Clock
-	ctx   context.Context
-	end   context.CancelCauseFunc
-	lock  link.Lock
+	grant  Grant
+	clock  *clock.Clock
+	ctx    context.Context
+	end    context.CancelCauseFunc
+	shared link.Shared
 
 	composite  atomic.Pointer[composite] // nil unless the grant is a part of a composite lock
 	dependents dependents

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/errwrap"
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -114,5 +114,5 @@ func (e *LostError) Is(target error) bool { return target == store.ErrLost }
 // Unwrap returns Err without its class. For example, a lock that was lost during an outage must not also match
 // [store.ErrUnavailable], because callers take that class to mean that they can simply retry.
 func (e *LostError) Unwrap() error {
-	return errwrap.WithoutClass(e.Err)
+	return call.WithoutClass(e.Err)
 }

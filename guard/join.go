@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/errwrap"
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/progress"
 )
 
@@ -110,7 +110,7 @@ func (j *joined) err(ctx context.Context) error {
 	if err := j.outerErr(); err != nil || ctx.Err() == nil {
 		return err
 	}
-	return progress.MarkWrapper(fmt.Errorf("lock %q: its context ended: %w", j.outer.Name(), errwrap.ContextError(ctx)), progress.Started)
+	return progress.MarkWrapper(fmt.Errorf("lock %q: its context ended: %w", j.outer.Name(), call.ContextError(ctx)), progress.Started)
 }
 
 var errOuterUnlocked = errors.New("the call that took the lock has unlocked it")

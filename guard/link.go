@@ -9,12 +9,12 @@ import (
 
 // private is embedded in [Guard]. It lets the other packages of this module call the methods of [linked], without
 // exporting them.
-type private = link.Private[link.Guard]
+type private = link.Private
 
 // linked implements [link.Guard].
 type linked struct{ g *Guard }
 
-func (l linked) Lock() *link.Lock          { return &l.g.control.lock }
+func (l linked) Shared() *link.Shared      { return &l.g.control.shared }
 func (l linked) Tie(part link.Guard)       { l.g.tie(part.(linked).g) }
 func (l linked) Unlocked() bool            { return l.g.control.State().Unlocked }
 func (l linked) Transact(tx link.Tx) error { return l.g.doTx(tx) }
@@ -30,7 +30,7 @@ func (l linked) AddCallers(callers []link.Guard) {
 }
 
 func (l linked) WarnIfInTransaction() {
-	if warn := l.Lock().WarnNested; warn != nil && l.g.transacting.Load() {
-		warn()
+	if c := l.Shared().Client; c != nil && c.WarnNested != nil && l.g.transacting.Load() {
+		c.WarnNested()
 	}
 }

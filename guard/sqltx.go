@@ -6,7 +6,7 @@ import (
 	"database/sql/driver"
 	"fmt"
 
-	"github.com/aaravsoft/leasehold/internal/link"
+	"github.com/aaravsoft/leasehold/internal/dialect"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -16,7 +16,7 @@ import (
 // Interrupting a commit would leave its outcome unknown. So the transaction has a context of its own, which follows the
 // guard's context only until the commit begins.
 type sqlTx struct {
-	dialect link.Dialect
+	dialect dialect.Rules
 	db      *sql.DB
 	fn      func(context.Context, *sql.Tx) error
 
@@ -27,7 +27,7 @@ type sqlTx struct {
 	cancel context.CancelFunc
 	detach func() bool // stops ctx from following work, and reports whether ctx was still live
 
-	restore string // see [link.Dialect.Restore]
+	restore string // see [dialect.Rules.Restore]
 }
 
 func (t *sqlTx) Begin(work context.Context, level sql.IsolationLevel) (_ any, err error) {

@@ -89,7 +89,7 @@ var errNoFencer = &store.MisconfiguredError{Remedy: "this lock cannot be tied to
 //
 // A DoTx inside another DoTx has its own transaction and commits by itself. Pass tx to the inner function instead.
 func (g *Guard) DoTx(db *sql.DB, fn func(ctx context.Context, tx *sql.Tx) error) error {
-	return g.doTx(&sqlTx{db: db, fn: fn, dialect: g.control.lock.Dialect})
+	return g.doTx(&sqlTx{db: db, fn: fn, dialect: g.control.shared.Dialect()})
 }
 
 // doTx implements DoTx for any driver.
@@ -124,7 +124,7 @@ func (g *Guard) transact(tx link.Tx) (mayHaveCommitted bool, err error) {
 	if g.control.grant.Fence == nil {
 		return false, fmt.Errorf("guard: do %q: %w", g.Name(), errNoFencer)
 	}
-	if err := g.control.lock.Dialect.CheckIsolation(g.isolation); err != nil {
+	if err := g.control.shared.Dialect().CheckIsolation(g.isolation); err != nil {
 		return false, fmt.Errorf("guard: do %q: %w", g.Name(), err)
 	}
 	work := g.Context()
@@ -161,7 +161,7 @@ func (g *Guard) fenceAndCommit(tx link.Tx, begun any) (mayHaveCommitted bool, er
 	// may have committed. Count the commit before the fence, because another goroutine may unlock while it is in flight.
 	grants := grantsOf(g.enclosingLocks()...)
 	for _, c := range grants {
-		c.lock.CommitsInDoubt.Add(1)
+		c.shared.CommitsInDoubt.Add(1)
 	}
 	if err = g.Fence(g.Context(), begun); err == nil {
 		mayHaveCommitted, err = g.commit(tx)
@@ -171,9 +171,9 @@ func (g *Guard) fenceAndCommit(tx link.Tx, begun any) (mayHaveCommitted bool, er
 	}
 	for _, c := range grants {
 		if mayHaveCommitted {
-			c.lock.Committed.Store(true)
+			c.shared.Committed.Store(true)
 		}
-		c.lock.CommitsInDoubt.Add(-1)
+		c.shared.CommitsInDoubt.Add(-1)
 	}
 	return mayHaveCommitted, err
 }
@@ -199,7 +199,7 @@ func (g *Guard) commit(tx link.Tx) (mayHaveCommitted bool, err error) {
 		return true, nil
 	case errors.Is(err, errNotSent):
 		return false, g.Err()
-	case g.control.lock.Dialect.Refused(err):
+	case g.control.shared.Dialect().Refused(err):
 		return false, fmt.Errorf("commit: %w", err)
 	default:
 		return true, &store.UnavailableError{Op: "commit", Unclear: true, Err: err}

@@ -15,7 +15,6 @@ import (
 	"github.com/aaravsoft/leasehold/guard"
 	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/clock"
-	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/internal/replicas"
 	"github.com/aaravsoft/leasehold/store"
@@ -283,7 +282,7 @@ func (r *Renewer) send(b batch) {
 // report passes the results of a call to its leases and to the planner.
 func (r *Renewer) report(leases []*lease, sent clock.Instant, end callEnd, results []store.Result, err error) {
 	if errors.Is(err, store.ErrLost) { // An error of the whole call proves nothing about any one lease.
-		err = &store.UnavailableError{Op: "renew", Err: errwrap.WithoutClass(err)}
+		err = &store.UnavailableError{Op: "renew", Err: call.WithoutClass(err)}
 	}
 	if err != nil {
 		results = slices.Repeat([]store.Result{{Err: err}}, len(leases))

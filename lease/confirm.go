@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/clock"
-	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/internal/replicas"
 	"github.com/aaravsoft/leasehold/internal/tenure"
@@ -37,5 +37,5 @@ func releaseUnconfirmed(ctx context.Context, t *tenure.Tenure, why error) error 
 		return why
 	}
 	return &store.UnavailableError{Op: "acquire", Unclear: true, Err: fmt.Errorf(
-		"%w; releasing the row failed too, so call TryRelease or let the row expire", errwrap.WithoutClass(why))}
+		"%w; releasing the row failed too, so call TryRelease or let the row expire", call.WithoutClass(why))}
 }

@@ -53,7 +53,7 @@ func (l *Lease) KeepAlive(ctx context.Context, renewer *heartbeat.Renewer) (*gua
 		grant.Fence = func(ctx context.Context, tx any) error { return l.fencer.Fence(ctx, tx, row) }
 	}
 	g, control := guard.New(ctx, grant)
-	link.Of(g).Lock().Dialect = l.dialect
+	link.Of(g).Shared().Client = &link.Client{Dialect: l.dialect}
 	stop := renewer.Add(heartbeat.Entry{Claim: claim, Sent: sent, Remaining: control.Remaining}, control.Report)
 	control.OnChange(func(_, s guard.State) {
 		if !s.NeedsRenewal() {

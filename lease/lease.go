@@ -13,8 +13,8 @@ import (
 	"github.com/aaravsoft/leasehold/guard"
 	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/clock"
+	"github.com/aaravsoft/leasehold/internal/dialect"
 	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/link"
 	"github.com/aaravsoft/leasehold/internal/replicas"
 	"github.com/aaravsoft/leasehold/internal/tenure"
 	"github.com/aaravsoft/leasehold/store"
@@ -29,7 +29,7 @@ type Lease struct {
 	claim    store.Claim  // its Owner is the one given to New, without a nonce
 	exact    bool         // set by WithExactOwner
 	fencer   store.Fencer // nil if the store cannot fence transactions
-	dialect  link.Dialect
+	dialect  dialect.Rules
 	replicas *replicas.Follower  // nil if the store has no replicas
 	turn     *semaphore.Weighted // held while a Try method is running
 	guard    *guard.Control      // the guard from the last KeepAlive, or nil; protected by turn
@@ -100,7 +100,7 @@ func newLease(clk *clock.Clock, st store.Store, name, owner string, ttl time.Dur
 	l.calls = call.New(st)
 	l.replicas = replicas.New(st, clk)
 	l.fencer, _ = store.As[store.Fencer](st)
-	l.dialect = link.DialectOf(st)
+	l.dialect = dialect.Of(st)
 	l.tenure = l.newTenure()
 	return l, nil
 }

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/clock"
-	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/internal/handle"
 	"github.com/aaravsoft/leasehold/internal/tenure"
 	"github.com/aaravsoft/leasehold/store"
@@ -87,7 +87,7 @@ func (a *adoption) wait(ctx context.Context, o options) (r result) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if o.parent != nil { // There is no point in waiting for a guard whose context would be canceled from the start.
-		defer context.AfterFunc(o.parent, func() { cancel(errwrap.ContextError(o.parent)) })()
+		defer context.AfterFunc(o.parent, func() { cancel(call.ContextError(o.parent)) })()
 	}
 	defer context.AfterFunc(c.open, func() { cancel(ErrClosed) })()
 	a.deadline = a.waitEnds().Add(a.waiter.Grace)
@@ -136,7 +136,7 @@ func (a *adoption) attempt(ctx context.Context, first bool) result {
 	case c.isClosing():
 		return result{err: ErrClosed}
 	case a.waiter.parent.Err() != nil:
-		return result{err: errwrap.ContextError(a.waiter.parent)}
+		return result{err: call.ContextError(a.waiter.parent)}
 	}
 	if !a.sent {
 		a.sent, a.firstSent = true, c.clk.Now()

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/errwrap"
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/link"
 	"github.com/aaravsoft/leasehold/internal/progress"
 	"github.com/aaravsoft/leasehold/store"
@@ -76,7 +76,7 @@ func (c *Client) LockAll(ctx context.Context, names []string, opts ...Option) (G
 		case !errors.Is(all.Err(), ErrLost):
 			return nil, lockError(name, r.err)
 		case o.wait >= 0 && time.Since(began) >= o.wait:
-			return nil, lockAllError(&UnavailableError{Op: "acquire", Err: errwrap.WithoutClass(all.Err())})
+			return nil, lockAllError(&UnavailableError{Op: "acquire", Err: call.WithoutClass(all.Err())})
 		default:
 			giveBack() // an earlier name was lost, so start over
 		}
@@ -120,8 +120,8 @@ func (all Guards) unlock(ctx context.Context) error {
 	// Any release may find a loss, so the outcome of a job is known only when all of them have returned.
 	var outcomes []func()
 	for _, g := range all {
-		if g != nil && link.Of(g).Lock().PostponeOutcome != nil {
-			outcomes = append(outcomes, link.Of(g).Lock().PostponeOutcome())
+		if g != nil && link.Of(g).Shared().PostponeOutcome != nil {
+			outcomes = append(outcomes, link.Of(g).Shared().PostponeOutcome())
 		}
 	}
 	err := all.release(ctx)

@@ -11,11 +11,11 @@ import (
 	"github.com/aaravsoft/leasehold/heartbeat"
 	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/clock"
+	"github.com/aaravsoft/leasehold/internal/dialect"
 	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/internal/link"
 	"github.com/aaravsoft/leasehold/internal/replicas"
 	"github.com/aaravsoft/leasehold/internal/tenure"
-	"github.com/aaravsoft/leasehold/mutex/internal/loss"
 	"github.com/aaravsoft/leasehold/mutex/internal/queue"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/breaker"
@@ -46,8 +46,7 @@ type Client struct {
 	tasks    tasks
 	events   *events
 
-	dialect      link.Dialect // the store's rules for transactions
-	warnNestedTx func()       // logs a warning the first time that it is called
+	forGuards link.Client // what the guards of this client know about it
 
 	operations atomic.Int64 // the number of Pause and Resume calls in progress
 	renewedAt  atomic.Int64 // when the last renewal succeeded, in Unix nanoseconds, or zero if none has
@@ -59,11 +58,12 @@ type Client struct {
 
 	mu       sync.Mutex // never held across a call to the store, a callback or a wait
 	closed   bool
-	queues   map[string]*nameQueue // the names that are held or waited for
-	sets     map[string]*setQueue  // the sets that are held or waited for, by Set.line
-	held     map[string]*heldLock  // the held locks, including draining ones, by owner ID
-	failed   []error               // the locks that were lost since Close began
-	changed  chan struct{}         // closed when a hold ends or a caller leaves; nil unless Close is waiting
+	queues   map[string]*nameQueue     // the names that are held or waited for
+	sets     map[string]*setQueue      // the sets that are held or waited for, by Set.line
+	held     map[string]*heldLock      // the held locks, including draining ones, by owner ID
+	waiters  map[*queue.Caller]*waiter // the calls that are in a waitList, by what the queue's rules know about them
+	failed   []error                   // the locks that were lost since Close began
+	changed  chan struct{}             // closed when a hold ends or a caller leaves; nil unless Close is waiting
 	listener releaseListener
 	watch    storeWatch
 	beat     queue.Beat
@@ -93,7 +93,7 @@ func newClient(st store.Store, cfg Config, read func() clock.Instant) (*Client, 
 	c := &Client{
 		cfg: cfg, store: st, clk: clock.New(read), probes: call.NewProbes(st), events: newEvents(cfg),
 		queues: map[string]*nameQueue{}, held: map[string]*heldLock{}, listener: releaseListener{queues: map[waitQueue]struct{}{}},
-		sets: map[string]*setQueue{},
+		sets: map[string]*setQueue{}, waiters: map[*queue.Caller]*waiter{},
 	}
 	c.gate.Fixed = cfg.MaxInFlight
 	open, cancel := context.WithCancel(context.Background())
@@ -103,7 +103,7 @@ func newClient(st store.Store, cfg Config, read func() clock.Instant) (*Client, 
 			c.tasks.start(repair)
 		}
 	})
-	if r, ok := st.(loss.Reporter); ok {
+	if r, ok := st.(link.LossReporter); ok {
 		r.ReportLosses(c.lose)
 	}
 	if st, err = c.protect(st); err != nil {
@@ -118,7 +118,7 @@ func newClient(st store.Store, cfg Config, read func() clock.Instant) (*Client, 
 	_, c.finishes = store.As[store.Finisher](st)
 	c.listener.store, _ = store.As[store.Notifier](st)
 	c.fencer, _ = store.As[store.Fencer](st)
-	c.dialect, c.warnNestedTx = link.DialectOf(st), sync.OnceFunc(c.logNestedTx)
+	c.forGuards = link.Client{Dialect: dialect.Of(st), WarnNested: sync.OnceFunc(c.logNestedTx)}
 	c.surveyor, _ = store.As[store.Surveyor](st)
 	c.calls = call.New(st)
 	c.renewer = heartbeat.New(st)

@@ -125,7 +125,7 @@ func TestHandOverHandLockingKeepsNoOldLocksAlive(t *testing.T) {
 	c, err := New(memory.New(), Config{})
 	require.NoError(t, err)
 	g := mustLock(t, c, "0")
-	first := weak.Make(link.Of(g).Lock())
+	first := weak.Make(link.Of(g).Shared())
 	for i := range 100 {
 		next, err := c.Lock(g.Context(), strconv.Itoa(i+1), WithParent(context.Background()))
 		require.NoError(t, err)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/backoff"
 	"github.com/aaravsoft/leasehold/internal/call"
-	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/internal/handle"
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/internal/replicas"
@@ -194,12 +193,12 @@ func retry(ctx context.Context, closing <-chan struct{}, timeLeft func(error) ti
 		select {
 		case <-time.After(min(max(backoff.Jitter(backoff.Retries.Delay(n)), call.RetryAfter(err)), left)):
 		case <-closing:
-			return fmt.Errorf("%w: %w", ErrClosed, errwrap.WithoutClass(err))
+			return fmt.Errorf("%w: %w", ErrClosed, call.WithoutClass(err))
 		case <-ctx.Done():
 			if errors.Is(err, ctx.Err()) {
 				return err
 			}
-			return fmt.Errorf("%w: %w", errwrap.ContextError(ctx), err)
+			return fmt.Errorf("%w: %w", call.ContextError(ctx), err)
 		}
 	}
 }
@@ -209,5 +208,5 @@ func outcomeUnknown(op string, err error) error {
 	if err == nil || errors.Is(err, ErrUnclear) {
 		return err
 	}
-	return &UnavailableError{Op: op, Unclear: true, Err: errwrap.WithoutClass(err)}
+	return &UnavailableError{Op: op, Unclear: true, Err: call.WithoutClass(err)}
 }

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/internal/progress"
-	"github.com/aaravsoft/leasehold/internal/storeclock"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -35,7 +35,7 @@ func (c *Client) Holder(ctx context.Context, name string) (lease store.Lease, he
 // outlivesItsHolder reports whether a row is live only because of a minimum hold: its holder has not renewed it within
 // its TTL. Only the run's record has that TTL. To save the second read, rows that were renewed recently are not checked.
 func (c *Client) outlivesItsHolder(ctx context.Context, row store.Lease) bool {
-	silent := storeclock.Now(row).Sub(row.Renewed)
+	silent := clock.DatabaseTime(row).Sub(row.Renewed)
 	if silent < c.cfg.TTL {
 		return false
 	}

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/backoff"
-	"github.com/aaravsoft/leasehold/internal/errwrap"
+	"github.com/aaravsoft/leasehold/internal/call"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/handle"
 	"github.com/aaravsoft/leasehold/internal/jobs"
 	"github.com/aaravsoft/leasehold/internal/progress"
-	"github.com/aaravsoft/leasehold/internal/storeclock"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -114,7 +114,7 @@ func (c *Client) limitFirstAttempt(ctx context.Context, name string, set *Set, h
 	readAfter := limit / 2
 	read := time.AfterFunc(readAfter, func() {
 		row, err := c.readRow(ctx, name)
-		if errors.Is(err, store.ErrNotFound) || err == nil && (row.Left <= 0 || storeclock.Now(row).Sub(row.Acquired) <= readAfter) {
+		if errors.Is(err, store.ErrNotFound) || err == nil && (row.Left <= 0 || clock.HeldFor(row) <= readAfter) {
 			timeout.Stop()
 		}
 	})
@@ -161,7 +161,7 @@ func waitForStore(ctx, first context.Context, hold time.Duration, attempt func(c
 		}
 	}
 	if ctx.Err() != nil {
-		err = fmt.Errorf("%w: %w", errwrap.ContextError(ctx), err)
+		err = fmt.Errorf("%w: %w", call.ContextError(ctx), err)
 	}
 	return late, err
 }

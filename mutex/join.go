@@ -80,4 +80,4 @@ func (c *Client) carriedLoss(ctx context.Context, o options, names ...string) er
 }
 
 // took reports whether this client has acquired g. The same name in another client's store may be a different lock.
-func (c *Client) took(g *Guard) bool { return link.Of(g).Lock().Client == any(c) }
+func (c *Client) took(g *Guard) bool { return link.Of(g).Shared().Client == &c.forGuards }

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/errwrap"
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/tenure"
 	"github.com/aaravsoft/leasehold/mutex/internal/gate"
 	"github.com/aaravsoft/leasehold/store"
@@ -83,7 +83,7 @@ func (c *Client) admit(ctx context.Context, name string, o options, t timing) (*
 	}
 	c.reportOverload(name, now, errOverloaded)
 	if ctx.Err() != nil {
-		return nil, fmt.Errorf("%w: %w", errwrap.ContextError(ctx), errOverloaded)
+		return nil, fmt.Errorf("%w: %w", call.ContextError(ctx), errOverloaded)
 	}
 	return nil, errOverloaded
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/guard"
 	"github.com/aaravsoft/leasehold/internal/backoff"
-	"github.com/aaravsoft/leasehold/internal/errwrap"
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/link"
 	"github.com/aaravsoft/leasehold/mutex/internal/gate"
 )
@@ -173,7 +173,7 @@ func (w *writer) lock(ctx context.Context, o options) result {
 	err := group.Wait()
 	r.held.slots = w.held
 	if loss := r.guard.Err(); errors.Is(loss, ErrLost) {
-		w.lost, err = true, &UnavailableError{Op: "acquire", Err: errwrap.WithoutClass(loss)}
+		w.lost, err = true, &UnavailableError{Op: "acquire", Err: call.WithoutClass(loss)}
 	}
 	if err == nil {
 		return r

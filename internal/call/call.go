@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -189,7 +188,7 @@ func (c *Call[T]) whyCanceled() error {
 	case left != nil:
 		return left
 	case c.parent.Err() != nil: // the caller has not noticed it yet
-		return errwrap.ContextError(c.parent)
+		return ContextError(c.parent)
 	case !time.Now().Before(c.deadline):
 		return timeoutError(c.timeout)
 	}

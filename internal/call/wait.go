@@ -3,8 +3,6 @@ package call
 import (
 	"context"
 	"time"
-
-	"github.com/aaravsoft/leasehold/internal/errwrap"
 )
 
 // waiter is the [Receiver] of a caller that blocks until the call is done.
@@ -29,7 +27,7 @@ func (w *waiter[T]) Late(value T, err error) {
 // wait starts the call and returns its result. If the error is [ErrHung], the store's result goes to late.
 func (c *Call[T]) wait(ctx context.Context, timeout time.Duration, late func(T, error)) (none T, _ error) {
 	if ctx.Err() != nil {
-		return none, notSent(c.op, errwrap.ContextError(ctx))
+		return none, notSent(c.op, ContextError(ctx))
 	}
 	w := &waiter[T]{done: make(chan struct{}), late: late}
 	c.receiver = w
@@ -44,7 +42,7 @@ func (c *Call[T]) wait(ctx context.Context, timeout time.Duration, late func(T, 
 	select {
 	case <-w.done:
 	case <-ctx.Done():
-		c.leave(errwrap.ContextError(ctx))
+		c.leave(ContextError(ctx))
 		<-w.done
 	}
 	return w.value, w.err

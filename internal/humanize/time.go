@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/storeclock"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -73,5 +73,5 @@ func Since(l store.Lease, t time.Time) time.Duration {
 	if l.Left <= 0 {
 		return time.Since(t)
 	}
-	return storeclock.Now(l).Sub(t)
+	return clock.DatabaseTime(l).Sub(t)
 }

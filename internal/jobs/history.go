@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/humanize"
-	"github.com/aaravsoft/leasehold/internal/storeclock"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -241,8 +241,8 @@ func follow(ctx context.Context, st store.Inspector, r Run) (Run, error) {
 	}
 	// A live row proves nothing, because it outlives a crashed holder by the rest of the minimum hold. But only a live
 	// holder keeps renewing the row within its TTL.
-	if lock.Left > 0 && r.Holds(lock) && !IsPause(lock) && storeclock.Now(lock).Sub(lock.Renewed) < r.TTL {
-		r.Took = storeclock.Now(lock).Sub(r.Began)
+	if lock.Left > 0 && r.Holds(lock) && !IsPause(lock) && clock.DatabaseTime(lock).Sub(lock.Renewed) < r.TTL {
+		r.Took = clock.DatabaseTime(lock).Sub(r.Began)
 		return r, nil
 	}
 	runs, err := recordsOf(ctx, st, r.Name) // the run may have ended since its record was read

@@ -13,7 +13,6 @@ import (
 	"github.com/aaravsoft/leasehold/internal/backoff"
 	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/clock"
-	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/internal/replicas"
 	"github.com/aaravsoft/leasehold/store"
@@ -103,7 +102,7 @@ func (o *Operator) lockName(ctx context.Context, c store.Claim, refused func(*st
 		case <-o.Closing:
 			return row, 0, ErrClosing
 		case <-ctx.Done():
-			return row, 0, fmt.Errorf("%w: %w", errwrap.ContextError(ctx), err)
+			return row, 0, fmt.Errorf("%w: %w", call.ContextError(ctx), err)
 		}
 	}
 }
@@ -258,7 +257,7 @@ func unknownOutcome(op string, err error) error {
 	if down, ok := err.(*store.UnavailableError); ok { //nolint:errorlint // only to keep the text short
 		err = down.Err
 	}
-	return &store.UnavailableError{Op: op, Unclear: true, Err: errwrap.WithoutClass(err)}
+	return &store.UnavailableError{Op: op, Unclear: true, Err: call.WithoutClass(err)}
 }
 
 func (o *Operator) acquire(ctx context.Context, c store.Claim) (store.Lease, error) {

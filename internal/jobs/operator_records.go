@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/call"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/humanize"
-	"github.com/aaravsoft/leasehold/internal/storeclock"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -22,7 +22,7 @@ func (o *Operator) RecordByHand(ctx context.Context, job string, run Run, began 
 	if run.Slot = humanize.SlotNumber(job, run.Name); run.Name == last.Name {
 		run.Slot = last.Slot // job may itself be the name of a slot
 	}
-	run.Began = storeclock.Now(last.row).Add(-time.Since(began))
+	run.Began = clock.DatabaseTime(last.row).Add(-time.Since(began))
 	_, err = o.acquire(ctx, run.claim(last.Keep()))
 	if err == nil {
 		_, _ = call.Do(ctx, o.calls, "record", o.limit, func(ctx context.Context) (struct{}, error) {
@@ -35,7 +35,7 @@ func (o *Operator) RecordByHand(ctx context.Context, job string, run Run, began 
 // RecordEnd records the end of a pause whose row the caller has just deleted or changed. It ignores other rows.
 func (o *Operator) RecordEnd(ctx context.Context, row store.Lease) {
 	if IsPause(row) {
-		o.recordPauses(ctx, row.Name, storeclock.Now(row))
+		o.recordPauses(ctx, row.Name, clock.DatabaseTime(row))
 	}
 }
 

@@ -8,9 +8,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/humanize"
 	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/storeclock"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -51,7 +51,7 @@ func holdEnd(l store.Lease) time.Time {
 
 // holdLeft returns the time until [holdEnd] as a valid TTL, or zero if the hold is over.
 func holdLeft(l store.Lease) time.Duration {
-	return limits.WholeMillis(min(max(holdEnd(l).Sub(storeclock.Now(l)), 0), store.MaxHold))
+	return limits.WholeMillis(min(max(holdEnd(l).Sub(clock.DatabaseTime(l)), 0), store.MaxHold))
 }
 
 // Pause is a request to keep a name locked.

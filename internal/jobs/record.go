@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/storeclock"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -88,6 +88,6 @@ func parse(row store.Lease) (Run, bool) {
 	return Run{
 		Name: rec.Name, Owner: row.Owner, Began: rec.Began, Outcome: rec.Outcome, Slots: rec.Slots, Slot: rec.Slot, Code: rec.Code, Detail: rec.Detail,
 		Took: time.Duration(rec.Took) * time.Millisecond, Late: time.Duration(rec.Late) * time.Millisecond,
-		TTL: time.Duration(rec.TTL) * time.Millisecond, Age: storeclock.Now(row).Sub(rec.Began), row: row,
+		TTL: time.Duration(rec.TTL) * time.Millisecond, Age: clock.DatabaseTime(row).Sub(rec.Began), row: row,
 	}, true
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/aaravsoft/leasehold/internal/backoff"
 	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/clock"
-	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -48,7 +47,7 @@ func (f *Follower) Await(ctx context.Context, g Grant, waiting func(error)) erro
 			return nil
 		}
 		if ctx.Err() != nil {
-			return &store.UnavailableError{Op: "confirm", Err: errwrap.ContextError(ctx)}
+			return &store.UnavailableError{Op: "confirm", Err: call.ContextError(ctx)}
 		}
 		if err != nil && (!errors.Is(err, store.ErrLimit) || errors.Is(why, errBehind)) {
 			why = err // keep an earlier error, which says more than a timeout

@@ -20,7 +20,6 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/clock"
-	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -77,5 +76,5 @@ var errBehind = errors.New("they do not show it yet")
 // replica proves nothing about a lease. For example, a replica that lacks the table may just be lagging.
 func notConfirmed(after time.Duration, why error) error {
 	return &store.UnavailableError{Op: "confirm", Err: fmt.Errorf("%w within %v of the request: %w",
-		ErrNotConfirmed, after.Round(time.Millisecond), errwrap.WithoutClass(why))}
+		ErrNotConfirmed, after.Round(time.Millisecond), call.WithoutClass(why))}
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/internal/clock"
-	"github.com/aaravsoft/leasehold/internal/errwrap"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -172,7 +171,7 @@ func (t *Tenure) await(ctx context.Context, r *request) Result {
 		t.last = nil
 		return *res
 	case <-ctx.Done():
-		why = errwrap.ContextError(ctx)
+		why = call.ContextError(ctx)
 	case <-useless.C:
 		why = fmt.Errorf("%w after %v", store.ErrLimit, t.clk.Now().Since(r.sent).Round(time.Millisecond))
 	}

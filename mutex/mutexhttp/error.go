@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/handle"
 	"github.com/aaravsoft/leasehold/internal/progress"
-	"github.com/aaravsoft/leasehold/internal/storeclock"
 	"github.com/aaravsoft/leasehold/mutex"
 )
 
@@ -100,6 +100,6 @@ func stillHeld(err error) time.Duration {
 	if held.Done() { // a minimum hold
 		return l.Left
 	}
-	now := storeclock.Now(l)
+	now := clock.DatabaseTime(l)
 	return min(now.Sub(l.Acquired), l.Left)
 }

@@ -72,7 +72,7 @@ var errPanicked = errors.New("the handler panicked or called runtime.Goexit")
 func (rw *response) serve(next http.Handler, r *http.Request) {
 	var returned bool
 	defer func() {
-		if !returned && (hasContent(rw.status) || link.Of(rw.guard).Lock().Committed.Load() || errors.Is(rw.stopped(), mutex.ErrLost)) {
+		if !returned && (hasContent(rw.status) || link.Of(rw.guard).Shared().Committed.Load() || errors.Is(rw.stopped(), mutex.ErrLost)) {
 			rw.failWithoutRetry(errPanicked, progress.Unknown)
 		}
 	}()
@@ -90,7 +90,7 @@ func (rw *response) outcome() error {
 		return stopped
 	}
 	err := rw.statusError()
-	if err != nil && link.Of(rw.guard).Lock().Committed.Load() { // for example, a payment committed but its receipt failed
+	if err != nil && link.Of(rw.guard).Shared().Committed.Load() { // for example, a payment committed but its receipt failed
 		rw.failWithoutRetry(err, progress.Committed)
 	}
 	return err

@@ -94,7 +94,7 @@ func (k *Kit) Lose(name string) {
 		return
 	}
 	_, _ = k.store.Store.Release(ctx, []store.Claim{{Name: name, Owner: row.Owner}}) // it fails only if the row is gone
-	k.store.report(row.Owner, store.ErrLost)
+	k.store.lose(row.Owner)
 }
 
 // Outage makes the client's requests fail with [mutex.ErrUnavailable] until end is called or the test ends. As in a

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/aaravsoft/leasehold/mutex/internal/loss"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
 )
@@ -16,11 +15,11 @@ import (
 type faulty struct {
 	*memory.Store
 	outages atomic.Int64 // the number of outages in progress
-	report  loss.Report
+	lose    func(owner string)
 }
 
-// ReportLosses implements [loss.Reporter].
-func (f *faulty) ReportLosses(to loss.Report) { f.report = to }
+// ReportLosses implements [link.LossReporter].
+func (f *faulty) ReportLosses(lose func(owner string)) { f.lose = lose }
 
 // Passes implements [store.Passer], which handles need.
 func (f *faulty) Passes(st store.Store) bool { return st == f }

@@ -21,7 +21,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/secret"
 )
 
-var dialect = dsn.SQLServer
+var dsnSyntax = dsn.SQLServer
 
 // address is a validated connection string.
 type address struct {
@@ -39,15 +39,15 @@ func parseAddress(text string, cfg Config) (*address, error) {
 		return nil, err
 	}
 	a := &address{text: strings.Clone(text), cfg: cfg}
-	isURL := dialect.IsURL(text)
+	isURL := dsnSyntax.IsURL(text)
 	if isURL {
-		u, err := dialect.ParseURL(text)
+		u, err := dsnSyntax.ParseURL(text)
 		if err != nil {
 			return nil, err
 		}
 		a.text, a.warnings = dsn.Trim(a.text), u.Warnings
 	} else if problem := dsn.Foreign(text); problem != "" {
-		return nil, dialect.Refuse("%s", problem)
+		return nil, dsnSyntax.Refuse("%s", problem)
 	}
 	a.config, err = msdsn.Parse(a.text)
 	if port := a.config.Parameters[msdsn.Port]; err != nil && !isURL && port != strings.TrimSpace(port) {
@@ -58,18 +58,18 @@ func parseAddress(text string, cfg Config) (*address, error) {
 	for _, key := range slices.Sorted(maps.Keys(a.config.Parameters)) {
 		params = append(params, dsn.Param{Key: key, Value: a.config.Parameters[key]})
 	}
-	if wrong := dialect.CheckSeparators(params, ";"); wrong != nil && !isURL {
+	if wrong := dsnSyntax.CheckSeparators(params, ";"); wrong != nil && !isURL {
 		return nil, wrong
 	}
 	if err != nil {
-		return nil, dialect.Refuse("%s", parseFailure(a.config, err))
+		return nil, dsnSyntax.Refuse("%s", parseFailure(a.config, err))
 	}
-	warnings, err := dialect.Review(text, params, a.destination(t))
+	warnings, err := dsnSyntax.Review(text, params, a.destination(t))
 	if err != nil {
 		return nil, err
 	}
 	if problem := a.problem(isURL); problem != "" {
-		return nil, dialect.Refuse("%s", problem)
+		return nil, dsnSyntax.Refuse("%s", problem)
 	}
 	a.warnings.Add(warnings...)
 	a.warnOfUnusedValues(isURL)
@@ -150,7 +150,7 @@ func (a *address) warnOfUnusedValues(isURL bool) {
 func (a *address) warnOfDifferences(params []dsn.Param, isURL bool) {
 	c := a.config
 	for _, p := range params {
-		if !isURL && dialect.Reads(p.Key) && strings.HasPrefix(p.Value, "'") && !strings.Contains(a.text, `"`+p.Value) {
+		if !isURL && dsnSyntax.Reads(p.Key) && strings.HasPrefix(p.Value, "'") && !strings.Contains(a.text, `"`+p.Value) {
 			a.warnings.Add(dsn.Warning("unlike ADO.NET, the driver keeps single quotes as a part of the parameter "+strconv.Quote(p.Key),
 				"put the value in double quotes"))
 		}
@@ -226,7 +226,7 @@ func (a *address) checkConnector() error {
 		password = "not asked for yet"
 	}
 	if _, err := a.customConnector(a.text, "leasehold", password); err != nil {
-		return dialect.Refuse("%v: check fedauth and the parameters that it needs", err)
+		return dsnSyntax.Refuse("%v: check fedauth and the parameters that it needs", err)
 	}
 	return nil
 }
@@ -248,7 +248,7 @@ func (a *address) customConnector(text, appName, password string) (*mssqldb.Conn
 // withParameter sets a parameter in a validated connection string. In the ADO.NET and ODBC formats it appends the
 // parameter, because the last value wins.
 func withParameter(text, key, value string) string {
-	u, err := dialect.ParseURL(text)
+	u, err := dsnSyntax.ParseURL(text)
 	switch {
 	case err == nil && key == msdsn.Password:
 		return u.WithPassword(value).String()

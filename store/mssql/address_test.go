@@ -153,7 +153,7 @@ func said(t *testing.T, text string) (at *address, message string) {
 	at, err := parseAddress(text, Config{})
 	if err != nil {
 		require.ErrorIs(t, err, store.ErrInvalid)
-		require.ErrorContains(t, err, dialect.Form)
+		require.ErrorContains(t, err, dsnSyntax.Form)
 		return nil, err.Error()
 	}
 	return at, at.warnings.Advice()
@@ -203,11 +203,11 @@ func FuzzAddressIsNeverRedirected(f *testing.F) {
 		text = strings.TrimRight(text, " ") // the server ignores trailing spaces in a name
 		at, _ := said(t, text)
 		old, err := msdsn.Parse(text)
-		if at == nil || err != nil || dialect.IsURL(text) && text != dsn.Trim(text) {
+		if at == nil || err != nil || dsnSyntax.IsURL(text) && text != dsn.Trim(text) {
 			return
 		}
 		forms := []string{at.text}
-		if u, err := dialect.ParseURL(text); err == nil {
+		if u, err := dsnSyntax.ParseURL(text); err == nil {
 			forms = append(forms, u.String())
 		}
 		for _, form := range forms {

@@ -9,8 +9,8 @@ import (
 
 	mssqldb "github.com/microsoft/go-mssqldb"
 
+	"github.com/aaravsoft/leasehold/internal/dialect"
 	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/link"
 	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/server"
@@ -101,10 +101,10 @@ func (s *Store) check(ctx context.Context, tx transaction, grant store.Lease) (i
 }
 
 // txDialect tells DoTx how the transactions of this database behave.
-type txDialect = link.Private[link.Dialect]
+type txDialect = dialect.Private
 
 // refusedCommit reports whether the error of a commit proves that the transaction was rolled back.
-func refusedCommit(err error) bool { return all(err).has(link.SQLServerRefusals) && !transport(err) }
+func refusedCommit(err error) bool { return all(err).has(dialect.SQLServerRefusals) && !transport(err) }
 
 // errSnapshot refuses SNAPSHOT isolation. The fence updates the lease row, and under SNAPSHOT that fails with an update
 // conflict whenever the lease was renewed during the transaction.

@@ -14,7 +14,7 @@ var isolationLevels = map[int]sql.IsolationLevel{
 	1: sql.LevelReadUncommitted, 2: sql.LevelReadCommitted, 3: sql.LevelRepeatableRead, 4: sql.LevelSerializable, 5: sql.LevelSnapshot,
 }
 
-// restoreIsolation implements [link.Dialect.Restore]. SQL Server keeps the isolation level of a transaction for the rest of
+// restoreIsolation implements [dialect.Rules.Restore]. SQL Server keeps the isolation level of a transaction for the rest of
 // the session, even after a reset, so the application's later queries would run at the level of DoTx.
 func restoreIsolation(ctx context.Context, conn *sql.Conn, level sql.IsolationLevel) (string, error) {
 	if level == sql.LevelDefault {

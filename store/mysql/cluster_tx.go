@@ -36,7 +36,7 @@ func (s *Store) notVisible(c cluster) error {
 		"or it is on another cluster than the leases in %s", store.ErrInvalid, variable, value, s.table)
 }
 
-// beginFresh implements [link.Dialect.Begin]. The previous holder of the lock may have committed on another node, and
+// beginFresh implements [dialect.Rules.Begin]. The previous holder of the lock may have committed on another node, and
 // this node must apply that commit before the transaction reads anything. The session belongs to the application, so
 // beginFresh restores the setting that it changes.
 func (s *Store) beginFresh(ctx context.Context, conn *sql.Conn, options *sql.TxOptions) (*sql.Tx, error) {

@@ -10,7 +10,7 @@ import (
 
 	lib "modernc.org/sqlite/lib"
 
-	"github.com/aaravsoft/leasehold/internal/link"
+	"github.com/aaravsoft/leasehold/internal/dialect"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -86,7 +86,7 @@ func (s *Store) fenceFault(ctx context.Context, err error) error {
 }
 
 // txDialect tells DoTx how the transactions of this database behave.
-type txDialect = link.Private[link.Dialect]
+type txDialect = dialect.Private
 
 // refusedCommit reports whether the error of a commit proves that nothing was written. After any other error, the
 // transaction may be complete in the log.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/call"
+	"github.com/aaravsoft/leasehold/internal/dialect"
 	"github.com/aaravsoft/leasehold/internal/dsn"
-	"github.com/aaravsoft/leasehold/internal/link"
 )
 
 // Store keeps leases in a file. It implements [store.Store], [store.Queuer], [store.Finisher], [store.Notifier],
@@ -77,7 +77,7 @@ func open(path string, clock clock) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{
-		txDialect: link.Hide(link.Dialect{Refusal: refusedCommit}),
+		txDialect: dialect.Hide(dialect.Rules{Refusal: refusedCommit}),
 		path:      path, file: file, clock: clock, warnings: warnings, closing: make(chan struct{}),
 		turn: make(chan struct{}, 1), ending: make(chan struct{}, 1), others: make(chan struct{}, 1),
 	}

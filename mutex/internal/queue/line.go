@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/storeclock"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -88,7 +88,7 @@ func (s *Set) nextLine() (name string, ok bool) {
 func (s *Set) refusedInLine(now, sent time.Time, why *store.HeldError) {
 	l := &s.line
 	if !l.isNext {
-		l.nextSince, l.grants = storeclock.Now(why.Lease), map[string]time.Time{}
+		l.nextSince, l.grants = clock.DatabaseTime(why.Lease), map[string]time.Time{}
 	}
 	l.refused(s.Random, now, sent, why, s.Notified)
 	s.search.hits, s.search.contended = 0, true

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/backoff"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/storeclock"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -41,7 +41,7 @@ func (p *poll) refused(r *rand.Rand, now, sent time.Time, why *store.HeldError, 
 	}
 	var wait time.Duration
 	if why.Next {
-		wait = min(max(storeclock.Age(by)/4, minNext), maxNext)
+		wait = min(max(clock.HeldFor(by)/4, minNext), maxNext)
 		p.replaceAt = now.Add(wait)
 		if notified && before { // the first wait stays short, because a release just before the row was written is not reported
 			wait = keepPlace(why)

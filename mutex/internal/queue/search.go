@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/storeclock"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -200,7 +200,7 @@ func (s *Set) Surveyed(now time.Time, found store.Survey) {
 	if len(found.Free) == 0 && found.Latest.Owner == "" {
 		f.free = []string{s.names[0]} // all names are reserved for other waiters, and only a refusal says for whom
 	}
-	f.youngest = storeclock.Age(found.Latest)
+	f.youngest = clock.HeldFor(found.Latest)
 	s.line.latest = found.Latest.Name
 	s.observe(found.Latest)
 }

@@ -19,7 +19,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/storeclock"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -118,7 +117,7 @@ func (w *Watch) Observe(c store.Claim, err error) {
 		defer w.mu.Unlock()
 		if len(w.listeners) > 0 {
 			by := held.Lease
-			if w.names.add(time.Now(), c, storeclock.Age(by)) {
+			if held := by.Expires.Add(-by.Left).Sub(by.Acquired); w.names.add(time.Now(), c, held) {
 				w.wake()
 			}
 		}

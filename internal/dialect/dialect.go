@@ -1,4 +1,6 @@
-package link
+// Package dialect describes how the application's transactions behave on each kind of database. A store states its
+// rules, and the DoTx of a guard follows them.
+package dialect
 
 import (
 	"context"
@@ -7,9 +9,9 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// Dialect is what a store knows about the application's transactions on its kind of database. A store embeds it as a
+// Rules are what a store knows about the application's transactions on its kind of database. A store embeds them as a
 // [Private]. The zero value suits PostgreSQL, and stores such as the in-memory one that work with any database.
-type Dialect struct {
+type Rules struct {
 	// Refusal reports whether the error of a commit proves that the transaction was rolled back. If it is nil, the error is
 	// compared with the refusals of all drivers that this package knows.
 	Refusal func(commit error) bool
@@ -26,17 +28,25 @@ type Dialect struct {
 	Restore func(ctx context.Context, conn *sql.Conn, level sql.IsolationLevel) (statement string, _ error)
 }
 
-// DialectOf returns the dialect of a store, or of the store that it wraps.
-func DialectOf(st store.Store) Dialect {
-	if s, ok := store.As[embeds[Dialect]](st); ok {
+// Private holds the rules of a store. A store embeds it under an unexported alias, which keeps the rules out of its API.
+type Private struct{ rules Rules }
+
+// Hide returns a Private that holds rules.
+func Hide(rules Rules) Private { return Private{rules} }
+
+func (p Private) reveal() Rules { return p.rules }
+
+// Of returns the rules of a store, or of the store that it wraps.
+func Of(st store.Store) Rules {
+	if s, ok := store.As[interface{ reveal() Rules }](st); ok {
 		return s.reveal()
 	}
-	return Dialect{}
+	return Rules{}
 }
 
 // Refused reports whether a commit that failed with this error has certainly changed nothing. An error from the server is
 // not proof by itself: a cluster node that loses its quorum returns an error, although the other nodes may commit.
-func (d Dialect) Refused(commit error) bool {
+func (d Rules) Refused(commit error) bool {
 	if d.Refusal != nil {
 		return d.Refusal(commit)
 	}
@@ -44,7 +54,7 @@ func (d Dialect) Refused(commit error) bool {
 }
 
 // CheckIsolation returns an error if transactions at this level cannot be fenced.
-func (d Dialect) CheckIsolation(level sql.IsolationLevel) error {
+func (d Rules) CheckIsolation(level sql.IsolationLevel) error {
 	if d.Isolation == nil {
 		return nil
 	}

@@ -1,10 +1,4 @@
-// Package errwrap lets an error wrap another error without inheriting its class.
-//
-// Each error of this module has exactly one class, such as store.ErrLost or store.ErrUnavailable, and callers act on
-// it. But an error often wraps another one that has a class too. For example, a lock is lost because its renewals
-// failed with ErrUnavailable. If the loss also matched ErrUnavailable, a caller might conclude that its work never
-// started, and run it again.
-package errwrap
+package call
 
 import (
 	"context"
@@ -14,6 +8,13 @@ import (
 
 	"github.com/aaravsoft/leasehold/store"
 )
+
+// This file lets an error wrap another error without inheriting its class.
+//
+// Each error of this module has exactly one class, such as store.ErrLost or store.ErrUnavailable, and callers act on
+// it. But an error often wraps another one that has a class too. For example, a lock is lost because its renewals
+// failed with ErrUnavailable. If the loss also matched ErrUnavailable, a caller might conclude that its work never
+// started, and run it again.
 
 // WithoutClass returns an error with the same message as err. errors.Is and errors.As find only those parts of it that
 // have no class, such as the driver's own error.

@@ -1,4 +1,6 @@
-package replay
+//go:build !race
+
+package queue_test
 
 import (
 	"container/heap"
@@ -9,6 +11,14 @@ import (
 
 	"github.com/stretchr/testify/assert"
 )
+
+// The replay tests simulate processes and a database server to check how fairly processes wait
+// for a lock.
+//
+// The simulation drives the real package queue and the real [store.Decide] from one goroutine and a heap of timed
+// events. It needs no real time, and the same seed always gives the same trace. The code of package mutex around the
+// queue is replaced by a simplified copy in replay_process_test.go, which has no concurrency limiter, batches, circuit
+// breaker or store errors. With only one goroutine, the race detector has nothing to find, so its builds skip these tests.
 
 const ms = time.Millisecond
 
@@ -49,7 +59,7 @@ func seeded(t *testing.T) *world {
 	t.Cleanup(func() {
 		assert.Zero(t, w.overlaps, "names with two holders")
 		if t.Failed() {
-			t.Logf("repeat: go test ./mutex/internal/replay -run %q -seed %d", t.Name(), *seed)
+			t.Logf("repeat: go test ./mutex/internal/queue -run %q -seed %d", t.Name(), *seed)
 		}
 	})
 	return w

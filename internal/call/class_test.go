@@ -1,4 +1,4 @@
-package errwrap_test
+package call_test
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/errwrap"
+	"github.com/aaravsoft/leasehold/internal/call"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -22,7 +22,7 @@ func TestError(t *testing.T) {
 		fmt.Errorf("%w: %w", store.ErrLost, engine),
 		fmt.Errorf("deep: %w", &store.UnavailableError{Err: engine}),
 	} {
-		err := errwrap.WithoutClass(inner)
+		err := call.WithoutClass(inner)
 		require.Equal(t, inner.Error(), err.Error())
 		for _, class := range []error{store.ErrHeld, store.ErrLost, store.ErrUnavailable, store.ErrUnclear, store.ErrInvalid, store.ErrMisconfigured, store.ErrNotFound} {
 			require.NotErrorIs(t, err, class)
@@ -35,8 +35,8 @@ func TestError(t *testing.T) {
 		require.NotErrorAs(t, err, &unavailable)
 		require.Nil(t, unavailable)
 	}
-	require.NoError(t, errwrap.WithoutClass(nil))
-	require.Same(t, io.EOF, errwrap.WithoutClass(io.EOF))
+	require.NoError(t, call.WithoutClass(nil))
+	require.Same(t, io.EOF, call.WithoutClass(io.EOF))
 }
 
 func TestEnded(t *testing.T) {
@@ -59,7 +59,7 @@ func TestEnded(t *testing.T) {
 		"an outer lock was lost": {canceled(loss), []error{context.Canceled, io.EOF}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := errwrap.ContextError(tc.ctx)
+			err := call.ContextError(tc.ctx)
 			for _, want := range tc.is {
 				require.ErrorIs(t, err, want)
 			}

@@ -1,4 +1,6 @@
-package replay
+//go:build !race
+
+package queue_test
 
 import (
 	"fmt"

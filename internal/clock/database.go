@@ -1,0 +1,14 @@
+package clock
+
+import (
+	"time"
+
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// DatabaseTime returns the database's time at the moment when it read the row, which must be live. The result can be
+// compared only with the times in other rows, because the local clock may differ.
+func DatabaseTime(row store.Lease) time.Time { return row.Expires.Add(-row.Left) }
+
+// HeldFor returns how long the lease had been held when the database read the row.
+func HeldFor(row store.Lease) time.Duration { return DatabaseTime(row).Sub(row.Acquired) }
