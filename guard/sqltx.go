@@ -20,12 +20,12 @@ type sqlTx struct {
 	db      *sql.DB
 	fn      func(context.Context, *sql.Tx) error
 
-	work   context.Context // the guard's context
-	conn   *sql.Conn
-	tx     *sql.Tx
-	ctx    context.Context // the transaction's context; canceling it rolls the transaction back
-	cancel context.CancelFunc
-	detach func() bool // stops ctx from following work, and reports whether ctx was still live
+	work     context.Context // the guard's context
+	conn     *sql.Conn
+	tx       *sql.Tx
+	ctx      context.Context // the transaction's context; canceling it rolls the transaction back
+	cancel   context.CancelFunc
+	unfollow func() bool // stops ctx from following work, and reports whether ctx was still live
 
 	restore string // see [dialect.Rules.Restore]
 }
@@ -45,7 +45,7 @@ func (t *sqlTx) Begin(work context.Context, level sql.IsolationLevel) (_ any, er
 	}
 	t.work = work
 	t.ctx, t.cancel = context.WithCancel(context.WithoutCancel(work))
-	t.detach = context.AfterFunc(work, t.cancel)
+	t.unfollow = context.AfterFunc(work, t.cancel)
 	options := &sql.TxOptions{Isolation: level}
 	if t.dialect.Begin == nil {
 		t.tx, err = t.conn.BeginTx(t.ctx, options)
@@ -62,7 +62,7 @@ func (t *sqlTx) Begin(work context.Context, level sql.IsolationLevel) (_ any, er
 func (t *sqlTx) Run(work context.Context) error { return t.fn(work, t.tx) }
 
 func (t *sqlTx) Commit(ctx context.Context) error {
-	if !t.detach() {
+	if !t.unfollow() {
 		return errNotSent
 	}
 	defer context.AfterFunc(ctx, t.cancel)()

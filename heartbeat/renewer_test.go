@@ -84,7 +84,7 @@ func TestRounds(t *testing.T) {
 	})
 }
 
-func TestRoundsShareCalls(t *testing.T) {
+func TestRoundsAreBatched(t *testing.T) {
 	t.Run("1,000 guards with R = 1 s cost 2 calls a second", func(t *testing.T) {
 		st := &fakeStore{}
 		bubble(t, st, func(w *world) {

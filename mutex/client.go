@@ -27,24 +27,24 @@ import (
 // An idle client costs nothing. While it holds no lock and no caller is waiting, it runs no goroutine and no timer,
 // unless it still has to retry a release or to write a job's history.
 type Client struct {
-	cfg      Config
-	store    store.Store // the store that was passed to New, without the circuit breaker
-	clk      *clock.Clock
-	breaker  *breaker.Store // nil if Config.NoBreaker is set
-	calls    *call.Calls
-	probes   *call.Calls // used by Health, so that neither the breaker nor hung calls can block it
-	renewer  *heartbeat.Renewer
-	cleaner  *tenure.Cleaner
-	places   bool               // whether the store keeps next-waiter rows
-	passes   bool               // whether the store supports handoffs
-	finishes bool               // whether the store supports minimum holds
-	fencer   store.Fencer       // nil if the store cannot fence transactions
-	surveyor store.Surveyor     // nil if the store has no bulk read
-	replicas *replicas.Follower // confirms new locks; nil if the store has no replicas
-	recorder *jobs.Recorder     // writes job history; nil if the store cannot read its rows
-	operator *jobs.Operator     // reads history and pauses jobs; nil if recorder is nil
-	tasks    tasks
-	events   *events
+	cfg         Config
+	store       store.Store // the store that was passed to New, without the circuit breaker
+	clk         *clock.Clock
+	breaker     *breaker.Store // nil if Config.NoBreaker is set
+	calls       *call.Calls
+	probes      *call.Calls // used by Health, so that neither the breaker nor hung calls can block it
+	renewer     *heartbeat.Renewer
+	cleaner     *tenure.Cleaner
+	nextWaiters bool               // whether the store keeps next-waiter rows
+	handsOff    bool               // whether the store supports handoffs
+	finishes    bool               // whether the store supports minimum holds
+	fencer      store.Fencer       // nil if the store cannot fence transactions
+	surveyor    store.Surveyor     // nil if the store has no bulk read
+	replicas    *replicas.Follower // confirms new locks; nil if the store has no replicas
+	recorder    *jobs.Recorder     // writes job history; nil if the store cannot read its rows
+	operator    *jobs.Operator     // reads history and pauses jobs; nil if recorder is nil
+	tasks       tasks
+	events      *events
 
 	forGuards link.Client // what the guards of this client know about it
 
@@ -67,7 +67,7 @@ type Client struct {
 	listener releaseListener
 	watch    storeWatch
 	beat     queue.Beat
-	gate     admission
+	limiter  admission
 
 	roundedUp sync.Map // the names of the settings that warnIfRoundedUp has logged
 }
@@ -95,7 +95,7 @@ func newClient(st store.Store, cfg Config, read func() clock.Instant) (*Client, 
 		queues: map[string]*nameQueue{}, held: map[string]*heldLock{}, listener: releaseListener{queues: map[waitQueue]struct{}{}},
 		sets: map[string]*setQueue{}, waiters: map[*queue.Caller]*waiter{},
 	}
-	c.gate.Fixed = cfg.MaxInFlight
+	c.limiter.Fixed = cfg.MaxInFlight
 	open, cancel := context.WithCancel(context.Background())
 	c.open, c.closing = open, open.Done()
 	c.cancelOpen, c.cleaner = cancel, tenure.NewCleaner(open, func(repair func()) {
@@ -110,10 +110,10 @@ func newClient(st store.Store, cfg Config, read func() clock.Instant) (*Client, 
 		return nil, fmt.Errorf("mutex: %w", err)
 	}
 	if q, ok := store.As[store.Queuer](st); ok {
-		c.places = q.Queues()
+		c.nextWaiters = q.Queues()
 	}
 	if p, ok := st.(store.Passer); ok {
-		c.passes = p.Passes(st)
+		c.handsOff = p.Passes(st)
 	}
 	_, c.finishes = store.As[store.Finisher](st)
 	c.listener.store, _ = store.As[store.Notifier](st)

@@ -14,16 +14,16 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// This file has the calls that use a handle without getting a guard. detach.go moves a lock from a guard to a handle,
-// adopt.go moves it back, and handlecall.go has the requests that all of them share.
+// This file has the calls that use a handle without getting a guard. handle_detach.go moves a lock from a guard to a
+// handle, handle_adopt.go moves it back, and handle_call.go has the requests that all of them share.
 
 // Handle stands for a lock that is held without a guard, so that the lock can move to another process. [Client.Detach]
 // returns it. Any client of the same table can pass it to [Client.Extend], [Client.Release], [Client.Adopt] and
 // [Client.Borrow].
 //
-// A handle consists of ASCII letters, digits, "-" and "_", so it needs no escaping in a URL, a shell variable or JSON. Its
-// length is 31 characters plus four thirds of the name's bytes. All calls ignore white space around a handle, and return
-// [ErrInvalid] for a damaged one without using the database.
+// A handle consists of ASCII letters, digits, "-" and "_", so it needs no escaping in a URL, a shell variable or JSON.
+// Its length is 31 characters plus four thirds of the name's bytes. All calls ignore white space around a handle, and
+// return [ErrInvalid] for a damaged one without using the database.
 //
 // A call with a handle needs several requests. So that it works on a slow database, up to five seconds that it spends on
 // requests with a response do not count against its time limit, and its last attempt may take another second. Use a
@@ -33,8 +33,8 @@ import (
 // table or from an error. But whoever can pass it to your service controls this one lock, and can read its name.
 type Handle string
 
-// Name returns the name of the lock, or an error of class [ErrInvalid] if h is not a handle. It does not use the database.
-// If a handle comes from a request, check that it names the lock which the request is about.
+// Name returns the name of the lock, or an error of class [ErrInvalid] if h is not a handle. It does not use the
+// database. If a handle comes from a request, check that it names the lock which the request is about.
 func (h Handle) Name() (string, error) {
 	parsed, err := handle.Parse(string(h))
 	return parsed.Name, err
@@ -149,7 +149,7 @@ func (c *Client) withHandle(ctx context.Context, op string, text Handle, call fu
 }
 
 func (c *Client) checkHandleSupport() error {
-	if _, reads := store.As[store.Inspector](c.store); reads && c.passes {
+	if _, reads := store.As[store.Inspector](c.store); reads && c.handsOff {
 		return nil
 	}
 	return &MisconfiguredError{Remedy: "handles need a store that can read a row (store.Inspector) and give it to another owner in one step " +

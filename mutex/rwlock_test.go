@@ -97,7 +97,7 @@ func TestRWLockLosses(t *testing.T) {
 			require.NotErrorIs(t, err, context.Canceled)
 			require.Empty(t, r.rowNames())
 		},
-		"a lost slot ends a call that has joined with a detached context": func(t *testing.T, r *rig, open func() *RWLock) {
+		"a lost slot ends a call that has joined after WithoutCancel": func(t *testing.T, r *rig, open func() *RWLock) {
 			l := open()
 			err := l.Write(ctx, func(work context.Context) error {
 				return l.client.Do(context.WithoutCancel(work), "catalog", func(joined context.Context) error {

@@ -102,7 +102,7 @@ func (c *Client) slots(label string, n int, name func(i int) string) *Set {
 //
 // A caller may hold several names of a set, but if every holder waits for one more, they deadlock. Lock detects this
 // within one client: it returns [ErrNested] if the contexts of the waiting callers are derived from the guards of all
-// the names. It only logs a warning if they cover just some of the names, or if they were detached with
+// the names. It only logs a warning if they cover just some of the names, or if they were derived with
 // [context.WithoutCancel], as is usual for background work.
 func (s *Set) Lock(ctx context.Context, opts ...Option) (*Guard, error) {
 	if s.err != nil {

@@ -32,9 +32,9 @@ func (h *hostile) Value(key any) any { h.misbehave(); return h.Context.Value(key
 func (h *hostile) Err() error        { h.misbehave(); return h.Context.Err() }
 
 // misdeeds lists what user code can do instead of returning.
-func misdeeds(gate chan struct{}) map[string]func() {
+func misdeeds(unblock chan struct{}) map[string]func() {
 	return map[string]func(){
-		"blocks":             func() { <-gate },
+		"blocks":             func() { <-unblock },
 		"panics":             func() { panic("a bug in the user's code") },
 		"ends its goroutine": runtime.Goexit,
 		"takes a minute":     func() { time.Sleep(time.Minute) },
@@ -47,10 +47,10 @@ func TestHostileContext(t *testing.T) {
 		bubble(t, "a context that "+name+" while the lock is held", func(t *testing.T) {
 			r := newRig(t)
 			c := r.client(three())
-			gate := make(chan struct{})
+			unblock := make(chan struct{})
 			defer synctest.Wait()
-			defer close(gate)
-			act := misdeeds(gate)[name]
+			defer close(unblock)
+			act := misdeeds(unblock)[name]
 
 			other := mustLock(t, c, "other")
 			for _, end := range []func(g *Guard){
@@ -124,9 +124,9 @@ func TestHostileCallbacks(t *testing.T) {
 	for name := range misdeeds(nil) {
 		bubble(t, "each callback "+name, func(t *testing.T) {
 			r := newRig(t)
-			gate := make(chan struct{})
-			defer close(gate)
-			act := misdeeds(gate)[name]
+			unblock := make(chan struct{})
+			defer close(unblock)
+			act := misdeeds(unblock)[name]
 			hook := func(Event) { act() }
 			cfg := three()
 			cfg.Hooks = Hooks{
@@ -184,18 +184,18 @@ func TestCallerMayOverwriteItsStrings(t *testing.T) {
 // slowErr is a user's context whose Err may take long, for example because it uses a mutex.
 type slowErr struct {
 	context.Context
-	gate chan struct{}
+	unblock chan struct{}
 }
 
-func (s slowErr) Err() error { <-s.gate; return s.Context.Err() }
+func (s slowErr) Err() error { <-s.unblock; return s.Context.Err() }
 
 func TestSlowParentContext(t *testing.T) {
 	bubble(t, "the Err of the parent takes long", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		p := slowErr{ctx, make(chan struct{}, 1000)}
-		p.gate <- struct{}{}
-		time.AfterFunc(20*time.Second, func() { close(p.gate) })
+		p.unblock <- struct{}{}
+		time.AfterFunc(20*time.Second, func() { close(p.unblock) })
 		r := newGuardRig(t, p)
 		require.LessOrEqual(t, r.doneAt(), guardTrust)
 	})

@@ -51,7 +51,7 @@ func await(ctx context.Context, f *Follower, name string, limit time.Duration) e
 	return f.Await(ctx, Grant{Lease: lease, Sent: f.clk.Now(), Limit: limit, Check: limit}, func(error) {})
 }
 
-func TestChecksOfGrantsAreSharedAndBounded(t *testing.T) {
+func TestChecksOfGrantsAreBatchedAndBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		replica := &distant{trip: 60 * time.Millisecond}
 		f := NewFollower(replica, clock.New(clock.Read))

@@ -195,9 +195,9 @@ func (t *Tenure) record(r *request, err error) {
 	t.state = t.state.on(acquireOutcome(err))
 	switch held, refused := errors.AsType[*store.HeldError](err); {
 	case refused && held.Next, r.waits && errors.Is(err, store.ErrUnclear):
-		t.state = t.state.on(evPlaced)
+		t.state = t.state.on(evNextWaiter)
 	case refused, err == nil && t.claim.Line == "": // the name's Release would also delete a leftover next-waiter row, but not a set's
-		t.state = t.state.on(evUnplaced)
+		t.state = t.state.on(evNoNextWaiter)
 	}
 }
 

@@ -11,11 +11,11 @@ type ownerState struct {
 	phase phase
 
 	// What the Acquires may have left in the store.
-	open    int  // the number of Acquires without a response, including hung ones
-	row     bool // a row for which no release is under way
-	place   bool // the next-waiter row
-	stray   bool // a row that the server has yet to write: an Acquire has failed with an unknown outcome
-	written bool // a row at any time: the store has not rejected every Acquire
+	open       int  // the number of Acquires without a response, including hung ones
+	row        bool // a row for which no release is under way
+	nextWaiter bool // the next-waiter row
+	stray      bool // a row that the server has yet to write: an Acquire has failed with an unknown outcome
+	written    bool // a row at any time: the store has not rejected every Acquire
 
 	release release
 	ending  ending
@@ -61,13 +61,13 @@ const (
 type event uint8
 
 const (
-	evAsk      event = iota // an Acquire is sent
-	evGranted               // it was granted, in time or late: the row exists
-	evRefused               // it has no effect, now or later
-	evUnclear               // it has failed, and may have been applied
-	evRejected              // the store is misconfigured; the login may be able to write the row, but not to read it
-	evPlaced                // it may have written the next-waiter row
-	evUnplaced              // it has shown that no next-waiter row is left to delete
+	evAsk          event = iota // an Acquire is sent
+	evGranted                   // it was granted, in time or late: the row exists
+	evRefused                   // it has no effect, now or later
+	evUnclear                   // it has failed, and may have been applied
+	evRejected                  // the store is misconfigured; the login may be able to write the row, but not to read it
+	evNextWaiter                // it may have written the next-waiter row
+	evNoNextWaiter              // it has shown that no next-waiter row is left to delete
 
 	evHold       // the caller accepts the grant
 	evLose       // the trust window has ended
@@ -75,7 +75,7 @@ const (
 	evEnd        // the caller no longer needs the ID
 	evEndAndKeep // the same, but the name stays locked for a minimum hold
 
-	evPassUnclear     // the row may have been handed off to a successor
+	evHandoffUnclear  // the row may have been handed off to a successor
 	evBegin           // a release waits for its turn
 	evSend            // it is sent
 	evReleased        // it has removed the valid row
@@ -106,8 +106,8 @@ func (s ownerState) on(e event) ownerState {
 	case evRejected:
 		s.open--
 		s.row, s.stray = true, true
-	case evPlaced, evUnplaced:
-		s.place = e == evPlaced
+	case evNextWaiter, evNoNextWaiter:
+		s.nextWaiter = e == evNextWaiter
 
 	case evHold:
 		if s.phase != phaseWanted || !s.row {
@@ -129,7 +129,7 @@ func (s ownerState) on(e event) ownerState {
 		s = s.on(evEnd)
 		s.release = finishing
 
-	case evPassUnclear:
+	case evHandoffUnclear:
 		s = s.mayHaveRemoved()
 	case evBegin:
 		if s.phase != phaseEnded {
@@ -168,7 +168,7 @@ func (s ownerState) on(e event) ownerState {
 // responded ends a release. That includes a Finish: a row that a late Acquire writes afterward protects nothing, so it
 // must be deleted instead of locking the name for another minimum hold.
 func (s ownerState) responded(next release) ownerState {
-	s.release, s.place = next, false
+	s.release, s.nextWaiter = next, false
 	return s
 }
 

@@ -263,9 +263,9 @@ func TestLife(t *testing.T) {
 		require.Equal(t, settled, after(evAsk, evRejected, evEnd, evSend, evReleaseRejected).release)
 	})
 	t.Run("a next-waiter row is remembered until a release gets its response", func(t *testing.T) {
-		failed := after(evAsk, evRefused, evPlaced, evEnd, evSend, evReleaseUnclear)
-		require.True(t, failed.place)
-		require.False(t, failed.on(evSend).on(evFoundNone).place)
+		failed := after(evAsk, evRefused, evNextWaiter, evEnd, evSend, evReleaseUnclear)
+		require.True(t, failed.nextWaiter)
+		require.False(t, failed.on(evSend).on(evFoundNone).nextWaiter)
 	})
 	t.Run("a late grant after a Finish is deleted, and does not close the name again", func(t *testing.T) {
 		require.Equal(t, deleting, after(evAsk, evAsk, evGranted, evHold, evEndAndKeep, evSend, evReleased, evGranted, evSend).release)

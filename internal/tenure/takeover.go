@@ -26,8 +26,8 @@ func (t *Tenure) TakeOver(ctx context.Context, timeout time.Duration, predecesso
 // ErrRowChanged means that a statement for the row of a handle had no effect, and that another attempt may succeed.
 var ErrRowChanged error = &store.UnavailableError{Busy: true, Err: errors.New("another session has locked or changed the row")}
 
-// passToHeir hands the row off to the heir, and returns what a Release of the row would have returned.
-func (t *Tenure) passToHeir(ctx context.Context, end time.Time, late lateFunc) ([]store.Result, error) {
+// handOffToHeir hands the row off to the heir, and returns what a Release of the row would have returned.
+func (t *Tenure) handOffToHeir(ctx context.Context, end time.Time, late lateFunc) ([]store.Result, error) {
 	claim := *t.Heir
 	claim.Predecessor, claim.Waited = t.claim.Owner, beforeAllWaiters
 	row, err := t.calls.Acquire(ctx, time.Until(end), claim, func(row store.Lease, err error) {
@@ -41,7 +41,7 @@ func (t *Tenure) passToHeir(ctx context.Context, end time.Time, late lateFunc) (
 	case errors.Is(err, store.ErrHeld):
 		err = ErrRowChanged
 	default:
-		t.on(evPassUnclear)
+		t.on(evHandoffUnclear)
 	}
 	row, readErr := t.calls.PrimaryRow(ctx, time.Until(end), claim.Name)
 	switch loss := store.Lost(t.claim, row); {

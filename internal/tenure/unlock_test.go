@@ -11,7 +11,7 @@ import (
 type unlocking struct {
 	state      ownerState
 	row        rowState
-	statements [4]statement // the pass, if there is one, and the releases
+	statements [4]statement // the handoff, if there is one, and the releases
 	sent       int
 
 	lost, keep bool // trust ended before the Unlock; the Unlock has a minimum hold
@@ -32,7 +32,7 @@ const (
 )
 
 type statement struct {
-	kind     release // settled stands for a pass
+	kind     release // settled stands for a handoff
 	awaited  bool    // the client waits for its response
 	pending  bool    // the server may still execute it
 	executed event   // its response, once it is executed
@@ -122,10 +122,10 @@ func (u unlocking) responses(t *testing.T) []unlocking {
 	switch wasPending := s.pending; {
 	case s.kind == settled && s.executed == evReleased:
 		u.responded = true
-		return []unlocking{silence.with(evPassUnclear), u.with(evSend, evReleased)}
+		return []unlocking{silence.with(evHandoffUnclear), u.with(evSend, evReleased)}
 	case s.kind == settled:
 		s.pending = false
-		return []unlocking{silence.with(evPassUnclear), u}
+		return []unlocking{silence.with(evHandoffUnclear), u}
 	case wasPending:
 		s.pending = false
 		return []unlocking{silence.with(evReleaseUnclear), u.with(evReleaseFailed), u.with(evReleaseRejected)}
@@ -148,8 +148,8 @@ func (u unlocking) checkResult(t *testing.T, response event, succeeded bool) {
 	}
 }
 
-// TestEveryUnlock tries all sequences of a loss, an expiry, a Break, a pass, a minimum hold, and releases that fail, lose
-// their responses or are executed late.
+// TestEveryUnlock tries all sequences of a loss, an expiry, a Break, a handoff, a minimum hold, and releases that fail,
+// lose their responses or are executed late.
 func TestEveryUnlock(t *testing.T) {
 	start := unlocking{}.with(evAsk, evGranted, evHold)
 	seen, todo := map[unlocking]bool{start: true}, []unlocking{start}

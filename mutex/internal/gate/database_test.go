@@ -142,7 +142,7 @@ func batched(op string, execute statement) *batches {
 		case <-ctx.Done():
 			return nil, &store.UnavailableError{Op: op, Err: ctx.Err()}
 		}
-		time.Sleep(20 * time.Microsecond) // Calls of the same instant share a statement, whatever the scheduler does.
+		time.Sleep(20 * time.Microsecond) // Calls of the same instant form one batch, whatever the scheduler does.
 		return execute(take())
 	}
 	return &batches{Op: op, Slots: share.Slots, Overdue: share.Briefly, Send: send}

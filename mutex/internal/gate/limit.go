@@ -66,8 +66,8 @@ type limit struct {
 	previous time.Duration // the latency of the round before
 	counted  time.Time     // the time up to which round.busy has been counted
 
-	heldBack  time.Time     // when the gate last sent a request that had waited
-	starved   time.Time     // when it last sent one that had waited for long, or whose lane was overloaded
+	heldBack  time.Time     // when the limiter last sent a request that had waited
+	starved   time.Time     // when it last sent one that had waited for long, or whose queue was overloaded
 	congested time.Time     // when there was last a sign of a queue inside the store
 	latest    time.Duration // the latency of the last response, or the age of a request that was abandoned since
 	heard     time.Time     // when the last response arrived, or when an idle store was sent a call

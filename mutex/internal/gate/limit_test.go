@@ -76,7 +76,7 @@ func TestDeadlineInCenturiesFitsLikeNone(t *testing.T) {
 }
 
 func TestRefusalsDoNotHideSlowGrants(t *testing.T) {
-	var g Gate
+	var g Limiter
 	slow := g.Send(at(0))
 	for n := range 5 {
 		g.End(at(n+1), g.Send(at(n)), Refused)
@@ -143,7 +143,7 @@ func TestGuessDoesNotFloodAStoreThatIsStillOverloaded(t *testing.T) {
 
 func TestIdleClientStartsLikeANewOne(t *testing.T) {
 	for idle, first := range map[int]bool{29_000: false, 31_000: true} {
-		var g Gate
+		var g Limiter
 		g.End(at(1), g.Send(at(0)), Granted)
 		require.Equal(t, first, g.Send(at(idle)).first, "after %d ms", idle)
 	}
@@ -157,7 +157,7 @@ func TestIdleClientDoesNotFloodAStoreThatWasCongested(t *testing.T) {
 }
 
 func TestOutageDoesNotLowerTheThroughput(t *testing.T) {
-	g := Gate{limit: limit{rate: 1000, baseline: ms, expires: at(60_000), counted: at(0)}}
+	g := Limiter{limit: limit{rate: 1000, baseline: ms, expires: at(60_000), counted: at(0)}}
 	for n := range 30 {
 		g.End(at(n*1000+1000), g.Send(at(n*1000)), Abandoned)
 	}
@@ -166,7 +166,7 @@ func TestOutageDoesNotLowerTheThroughput(t *testing.T) {
 }
 
 func TestFloodHalvesTheThroughputOnce(t *testing.T) {
-	g := Gate{limit: limit{rate: 1000, baseline: ms, expires: at(60_000), counted: at(0)}}
+	g := Limiter{limit: limit{rate: 1000, baseline: ms, expires: at(60_000), counted: at(0)}}
 	for n := range 10 {
 		sent := make([]Call, 200)
 		for i := range sent {
@@ -192,7 +192,7 @@ func TestMeasuringTheBaselineKeepsTheThroughputOfTheRound(t *testing.T) {
 }
 
 func TestQuickResponseEndsAnOutageWithoutMeasuringIt(t *testing.T) {
-	g := Gate{limit: limit{rate: 1000, baseline: ms, expires: at(60_000), counted: at(0)}}
+	g := Limiter{limit: limit{rate: 1000, baseline: ms, expires: at(60_000), counted: at(0)}}
 	sent := make([]Call, 2*minRound)
 	for i := range sent {
 		sent[i] = g.Send(at(0))
@@ -224,9 +224,9 @@ func TestSlowRoundEndsTheGuess(t *testing.T) {
 	require.Zero(t, l.guess(at(0), time.Hour))
 }
 
-// The first request of a burst is sent alone, but shares its batch with the rest.
+// The first request of a burst is sent alone, but is batched with the rest.
 func TestBurstBehindTheFirstRequestDoesNotRaiseTheBaseline(t *testing.T) {
-	var g Gate
+	var g Limiter
 	first := g.Send(at(0))
 	for range 500 {
 		g.Send(at(0))

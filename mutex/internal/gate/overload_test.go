@@ -45,7 +45,7 @@ func TestOverloadOfEveryKind(t *testing.T) {
 	simulate(t, "slow grants", profile{latency: 2 * ms, perGrant: 2 * second / capacity}, overload(handler, 40))
 	simulate(t, "slow releases", profile{latency: 2 * ms, perRelease: 2 * second / capacity}, overload(handler, 40))
 	simulate(t, "a distant database", profile{capacity: capacity, latency: 100 * ms}, overload(handler, 40))
-	simulate(t, "two lanes that are too much only together", small, func(s *service) {
+	simulate(t, "two queues that are too much only together", small, func(s *service) {
 		s.meanwhile(60, 20*second, caller{deadline: 1500 * ms})
 		s.offer(60, 10*second, caller{deadline: 1700 * ms})
 		s.expect(10*capacity/2*7/10, s.offer(60, 10*second, caller{deadline: 1700 * ms}))

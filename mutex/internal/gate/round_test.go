@@ -50,7 +50,7 @@ func TestRoundThatBeginsWithQuickReleasesProvesNoHighThroughput(t *testing.T) {
 }
 
 func TestThroughputCountsWholeStatementsAndNoIdleTime(t *testing.T) {
-	var g Gate
+	var g Limiter
 	for burst := range 9 {
 		sent := make([]Call, 100)
 		for i := range sent {

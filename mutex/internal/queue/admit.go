@@ -39,7 +39,7 @@ func (c *Caller) graceEnds() time.Time {
 // admit reports whether the limiter lets a request be sent now. One request serves all callers, so the limiter is told
 // about both the latest and the earliest deadline. See [gate.Need] for urgent. At least one caller must be waiting.
 func (l *Callers) admit(now time.Time, urgent bool) bool {
-	if l.Gate == nil {
+	if l.Limiter == nil {
 		return true
 	}
 	patient, hasty := gate.Need{Urgent: true}, gate.Need{Urgent: true}
@@ -48,14 +48,14 @@ func (l *Callers) admit(now time.Time, urgent bool) bool {
 		first, _ := l.all.search(func(s summary) bool { return s.soonest.Equal(all.soonest) })
 		hasty = gate.Need{Since: first.joined, Deadline: all.soonest}
 	}
-	l.gated = !l.Gate.Admit(now, &l.Ticket, patient, hasty)
-	return !l.gated
+	l.limited = !l.Limiter.Admit(now, &l.Ticket, patient, hasty)
+	return !l.limited
 }
 
-// leaveGate gives up the position in the limiter's queue, unless this call of Next still has a request waiting there.
-func (l *Callers) leaveGate() {
-	if l.Gate != nil && !l.gated {
-		l.Gate.Leave(&l.Ticket)
+// leaveLimiter gives up the position in the limiter's queue, unless this call of Next still has a request waiting there.
+func (l *Callers) leaveLimiter() {
+	if l.Limiter != nil && !l.limited {
+		l.Limiter.Leave(&l.Ticket)
 	}
 }
 

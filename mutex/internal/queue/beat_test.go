@@ -31,7 +31,7 @@ func TestPollsOfManyNamesGoTogether(t *testing.T) {
 			queues, due := make([]Queue, names), make([]time.Time, names)
 			for i := range queues {
 				due[i] = start.Add(time.Duration(rng.Int64N(int64(time.Second))))
-				queues[i] = Queue{Places: true, Notified: c.notified, Beat: &beat}
+				queues[i] = Queue{NextWaiters: true, Notified: c.notified, Beat: &beat}
 				queues[i].Join(due[i], &Caller{})
 			}
 			bursts := map[time.Time]bool{}

@@ -23,7 +23,7 @@ func join(q *Queue, now time.Time, callers ...Caller) (all []*Caller) {
 
 func TestOrder(t *testing.T) {
 	t.Run("first come, first served", func(t *testing.T) {
-		q := &Queue{Places: true}
+		q := &Queue{NextWaiters: true}
 		all := join(q, start, Caller{}, Caller{}, Caller{})
 		for _, c := range all {
 			require.Equal(t, Ask, q.Next(start).Do)
@@ -35,7 +35,7 @@ func TestOrder(t *testing.T) {
 	})
 
 	t.Run("a grant goes to the caller who is first when it arrives", func(t *testing.T) {
-		q := &Queue{Places: true}
+		q := &Queue{NextWaiters: true}
 		all := join(q, start, Caller{}, Caller{})
 		require.Equal(t, Ask, q.Next(start).Do)
 		require.True(t, q.Leave(all[0]))
@@ -44,7 +44,7 @@ func TestOrder(t *testing.T) {
 	})
 
 	t.Run("a caller without time for the work lets others go first", func(t *testing.T) {
-		q := &Queue{Places: true}
+		q := &Queue{NextWaiters: true}
 		all := join(q, start, Caller{}, Caller{Ends: at(1050 * time.Millisecond)}, Caller{Ends: at(1090 * time.Millisecond)}, Caller{Ends: at(2 * time.Second)})
 		for i, want := range []int{0, 3, 2, 1} { // without enough time, the one that has most of it
 			now := at(time.Second)
@@ -63,7 +63,7 @@ func TestOrder(t *testing.T) {
 	})
 
 	t.Run("a caller without a deadline does not overtake", func(t *testing.T) {
-		q := &Queue{Places: true}
+		q := &Queue{NextWaiters: true}
 		all := join(q, start, Caller{}, Caller{Ends: at(1050 * time.Millisecond)}, Caller{})
 		require.Equal(t, Ask, q.Next(start).Do)
 		require.Same(t, all[0], q.Granted(start))
@@ -74,7 +74,7 @@ func TestOrder(t *testing.T) {
 
 	t.Run("nobody overtakes a caller without a deadline", func(t *testing.T) {
 		for _, last := range []time.Duration{90 * time.Millisecond, time.Hour} {
-			q := &Queue{Places: true, hold: time.Second}
+			q := &Queue{NextWaiters: true, hold: time.Second}
 			all := join(q, start, Caller{Ends: at(50 * time.Millisecond)}, Caller{}, Caller{Ends: at(last)})
 			for _, c := range all {
 				require.Equal(t, Ask, q.Next(start).Do)
@@ -86,7 +86,7 @@ func TestOrder(t *testing.T) {
 	})
 
 	t.Run("another TTL needs another owner id", func(t *testing.T) {
-		q := &Queue{Places: true}
+		q := &Queue{NextWaiters: true}
 		all := join(q, start, Caller{Claim: Claim{TTL: 1}}, Caller{Claim: Claim{TTL: 2}})
 		require.Equal(t, Claim{TTL: 1}, q.Next(start).Claim)
 		require.True(t, q.Leave(all[0]))
@@ -99,8 +99,8 @@ func TestOrder(t *testing.T) {
 		require.Same(t, all[1], q.Granted(start))
 	})
 
-	t.Run("a new owner id takes the place in line before the name is released", func(t *testing.T) {
-		q := &Queue{Places: true, Notified: true}
+	t.Run("a new owner id takes the next-waiter row before the name is released", func(t *testing.T) {
+		q := &Queue{NextWaiters: true, Notified: true}
 		all := join(q, start, Caller{Claim: Claim{Metadata: "a"}}, Caller{Claim: Claim{Metadata: "b"}})
 		require.Equal(t, Ask, q.Next(start).Do)
 		q.Refused(start, start, &store.HeldError{Lease: store.Lease{Left: time.Hour}, Next: true})
@@ -126,11 +126,11 @@ func TestOrder(t *testing.T) {
 func TestTries(t *testing.T) {
 	try := Caller{Until: start, Grace: grace}
 	t.Run("ten tries share one request while another process holds the name", func(t *testing.T) {
-		q := &Queue{Places: true}
+		q := &Queue{NextWaiters: true}
 		join(q, start, try)
 		s := q.Next(start)
 		require.Equal(t, Ask, s.Do)
-		require.False(t, s.Waits, "a try takes no place in line")
+		require.False(t, s.Waits, "a try takes no next-waiter row")
 		join(q, start, try, try, try, try, try, try, try, try, try)
 		require.Empty(t, q.Next(start).Over, "the response is on its way")
 		q.Refused(start, start, refusal(start, false, 0))
@@ -142,7 +142,7 @@ func TestTries(t *testing.T) {
 	})
 
 	t.Run("a try does not overtake a waiter", func(t *testing.T) {
-		q := &Queue{Places: true}
+		q := &Queue{NextWaiters: true}
 		join(q, start, Caller{})
 		require.True(t, q.Next(start).Waits)
 		q.Refused(start, start, refusal(start, true, 0))
@@ -153,7 +153,7 @@ func TestTries(t *testing.T) {
 
 	t.Run("a grant that nobody wants is no response for a try", func(t *testing.T) {
 		for _, others := range [][]Caller{{try}, {{}, try}} {
-			q := &Queue{Places: true}
+			q := &Queue{NextWaiters: true}
 			gone := join(q, start, Caller{Claim: Claim{Metadata: "other"}})[0]
 			require.Equal(t, Ask, q.Next(start).Do)
 			join(q, start, others...)
@@ -168,7 +168,7 @@ func TestTries(t *testing.T) {
 	})
 
 	t.Run("a store that does not respond", func(t *testing.T) {
-		q := &Queue{Places: true}
+		q := &Queue{NextWaiters: true}
 		join(q, start, try)
 		require.Equal(t, at(grace), q.Next(start).At)
 		s := q.Next(at(grace))
@@ -192,7 +192,7 @@ func TestPolls(t *testing.T) {
 	}
 
 	t.Run("next in line", func(t *testing.T) {
-		q := &Queue{Places: true}
+		q := &Queue{NextWaiters: true}
 		for since, want := range map[time.Duration]time.Duration{
 			0: minNext, 20 * time.Millisecond: minNext, 200 * time.Millisecond: 50 * time.Millisecond, time.Second: maxNext, time.Hour: maxNext,
 		} {
@@ -207,7 +207,7 @@ func TestPolls(t *testing.T) {
 	})
 
 	t.Run("not next", func(t *testing.T) {
-		q := &Queue{Places: true}
+		q := &Queue{NextWaiters: true}
 		why := held(time.Hour, time.Minute)
 		why.Again = 300 * time.Millisecond
 		require.Equal(t, why.Again, pause(q, why))
@@ -215,7 +215,7 @@ func TestPolls(t *testing.T) {
 		require.Equal(t, maxAgain, pause(q, why), "even if the store names a later time")
 	})
 
-	t.Run("without places, the back-off restarts with each holder", func(t *testing.T) {
+	t.Run("without next-waiter rows, the back-off restarts with each holder", func(t *testing.T) {
 		q := &Queue{}
 		for _, ms := range []int{25, 50, 100, 200, 400, 800, 1000, 1000} {
 			most := time.Duration(ms) * time.Millisecond
@@ -245,7 +245,7 @@ func TestPolls(t *testing.T) {
 	})
 
 	t.Run("the store says that the name may be free", func(t *testing.T) {
-		q := &Queue{Places: true}
+		q := &Queue{NextWaiters: true}
 		join(q, start, Caller{})
 		q.Next(start)
 		q.MayBeFree(start)
@@ -260,12 +260,12 @@ func TestPolls(t *testing.T) {
 
 // TestNotified checks a store that reports releases.
 func TestNotified(t *testing.T) {
-	q := &Queue{Places: true, Notified: true}
+	q := &Queue{NextWaiters: true, Notified: true}
 	join(q, start, Caller{})
 	q.Next(start)
 	next := &store.HeldError{Lease: store.Lease{Left: time.Hour}, Next: true}
 	q.Refused(start, start, next)
-	require.LessOrEqual(t, q.poll.askAt, at(maxNext), "the name may have been released just before the place was taken")
+	require.LessOrEqual(t, q.poll.askAt, at(maxNext), "the name may have been released just before the next-waiter row was taken")
 	q.Next(at(maxNext))
 	q.Refused(start, start, next)
 	require.Equal(t, at(notifiedNext), q.poll.askAt)
@@ -292,15 +292,15 @@ func TestPause(t *testing.T) {
 	require.Zero(t, released(at(2200*time.Millisecond)), "after the pause, the time starts anew")
 	require.Equal(t, time.Second, released(at(time.Hour)), "at most a second")
 
-	q = &Queue{Places: true}
+	q = &Queue{NextWaiters: true}
 	join(q, start, Caller{})
 	released(start)
-	require.Zero(t, released(at(time.Hour)), "with places, no pause is needed")
+	require.Zero(t, released(at(time.Hour)), "with next-waiter rows, no pause is needed")
 }
 
 // TestRun checks that a process may take the name several times before it goes to the end of the line.
 func TestRun(t *testing.T) {
-	q := &Queue{Places: true}
+	q := &Queue{NextWaiters: true}
 	join(q, start, Caller{})
 	require.Equal(t, Ask, q.Next(start).Do)
 	q.Refused(start, start, refusal(start, true, 0))
@@ -309,7 +309,7 @@ func TestRun(t *testing.T) {
 	for i := range 4 {
 		s := q.Next(now)
 		require.Equal(t, Ask, s.Do)
-		require.Equal(t, now.Sub(start), s.Waited, "the process keeps its place in line, use %d", i)
+		require.Equal(t, now.Sub(start), s.Waited, "the process keeps its waiting time, use %d", i)
 		require.NotNil(t, q.Granted(now.Add(trip)))
 		now = now.Add(trip + work)
 		q.Released(now)
@@ -326,7 +326,7 @@ func TestRun(t *testing.T) {
 	require.Equal(t, Ask, s.Do)
 	require.Zero(t, s.Waited, "the process is last in line")
 
-	q = &Queue{Places: true}
+	q = &Queue{NextWaiters: true}
 	join(q, start, Caller{})
 	q.Next(start)
 	require.NotNil(t, q.Granted(start))

@@ -51,7 +51,7 @@ func (s *Set) waitInLine(now time.Time, p *Plan) {
 	if s.unserved() == nil || l.bid == nil && (len(s.search.free) > 0 || s.expects(now, s.search.sent, p)) {
 		return
 	}
-	if l.entered = true; !s.places || !p.due(now, l.askAt) || !s.admit(now, l.isNext) {
+	if l.entered = true; !s.nextWaiters || !p.due(now, l.askAt) || !s.admit(now, l.isNext) {
 		return
 	}
 	if l.bid == nil {
@@ -101,7 +101,7 @@ func (s *Set) refusedInLine(now, sent time.Time, why *store.HeldError) {
 		s.tryOtherLines(now)
 		return
 	case l.bid.SetLine:
-		l.askAt = now.Add(keepPlace(why)) // poll only to keep the row alive, because surveys find the free names
+		l.askAt = now.Add(keepNextWaiterRow(why)) // poll only to keep the row alive, because surveys find the free names
 	case l.again:
 		l.askAt = now
 	}

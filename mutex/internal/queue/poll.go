@@ -44,7 +44,7 @@ func (p *poll) refused(r *rand.Rand, now, sent time.Time, why *store.HeldError, 
 		wait = min(max(clock.HeldFor(by)/4, minNext), maxNext)
 		p.replaceAt = now.Add(wait)
 		if notified && before { // the first wait stays short, because a release just before the row was written is not reported
-			wait = keepPlace(why)
+			wait = keepNextWaiterRow(why)
 		} else if before {
 			wait = max(wait, min(why.Again, limits.LongestPause))
 		}
@@ -64,9 +64,9 @@ func (p *poll) refused(r *rand.Rand, now, sent time.Time, why *store.HeldError, 
 	p.askAt = now.Add(wait)
 }
 
-// keepPlace returns the longest polling interval that keeps the next-waiter row alive. The interval is longer if the
+// keepNextWaiterRow returns the longest polling interval that keeps the next-waiter row alive. The interval is longer if the
 // store allows slow polling.
-func keepPlace(why *store.HeldError) time.Duration {
+func keepNextWaiterRow(why *store.HeldError) time.Duration {
 	return max(notifiedNext, min(why.Again, limits.SlowPause))
 }
 

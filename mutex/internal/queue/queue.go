@@ -10,9 +10,9 @@ import (
 // Queue is the state of one name that this process holds or waits for. The zero value is ready to use with a store that
 // has no next-waiter rows.
 type Queue struct {
-	Places   bool  // the store supports next-waiter rows
-	Notified bool  // the store reports releases by other processes, and ReleasedElsewhere is called then
-	Beat     *Beat // shared by the whole process; if nil, polls are not aligned with those of other names
+	NextWaiters bool  // the store supports next-waiter rows
+	Notified    bool  // the store reports releases by other processes, and ReleasedElsewhere is called then
+	Beat        *Beat // shared by the whole process; if nil, polls are not aligned with those of other names
 
 	Callers
 	state state
@@ -26,14 +26,14 @@ type Queue struct {
 
 	unused bool // nobody wanted the last grant, so there is no reason yet to refuse a caller
 
-	sent      time.Time       // when the last request was sent
-	took      time.Duration   // the latency of that request, or a lower bound if it was canceled
-	granted   time.Time       // when this process last got the name
-	released  time.Time       // when this process last released the name
-	hold      time.Duration   // how long the last lock was held
-	window    reacquireWindow // used only with next-waiter rows
-	passed    time.Duration   // the total time of the consecutive holds that ended in a handoff
-	keptSince time.Time       // without next-waiter rows: since when only this process has had the name, or zero
+	sent         time.Time       // when the last request was sent
+	took         time.Duration   // the latency of that request, or a lower bound if it was canceled
+	granted      time.Time       // when this process last got the name
+	released     time.Time       // when this process last released the name
+	hold         time.Duration   // how long the last lock was held
+	window       reacquireWindow // used only with next-waiter rows
+	handedOffFor time.Duration   // the total time of the consecutive holds that ended in a handoff
+	keptSince    time.Time       // without next-waiter rows: since when only this process has had the name, or zero
 }
 
 type state uint8
@@ -74,10 +74,10 @@ type Step struct {
 	At   time.Time // when to call Next again if no event comes first; zero means that no timer is needed
 
 	// The remaining fields describe the request, and are set only if Do is Ask.
-	Claim  Claim
-	Waits  bool          // a caller keeps waiting if the name is not free
-	Waited time.Duration // how long the process has waited
-	Passed bool          // the owner ID comes from a handoff, so it usually has its grant already and bypassed the limiter
+	Claim     Claim
+	Waits     bool          // a caller keeps waiting if the name is not free
+	Waited    time.Duration // how long the process has waited
+	HandedOff bool          // the owner ID comes from a handoff, so it usually has its grant already and bypassed the limiter
 }
 
 // After its caller has left, a request lingers, because another caller may be able to use the response. It lingers for
@@ -94,7 +94,7 @@ func linger(took time.Duration) time.Duration { return min(max(2*took, minLinger
 // Next returns what to do now. Call it after every event, and at the time in Step.At.
 func (q *Queue) Next(now time.Time) Step {
 	s := Step{Over: q.over(now)}
-	q.gated = false
+	q.limited = false
 	switch q.state {
 	case idle:
 		q.decide(now, &s)
@@ -110,7 +110,7 @@ func (q *Queue) Next(now time.Time) Step {
 		}
 	case held, cleaning:
 	}
-	q.leaveGate()
+	q.leaveLimiter()
 	s.At = earlier(s.At, q.nextEnd())
 	return s
 }
@@ -168,7 +168,7 @@ func (q *Queue) ask(now time.Time, first *Caller, s *Step) {
 	} else {
 		s.Waited = now.Sub(q.owner.since)
 	}
-	s.Passed = q.owner.chosen != nil
+	s.HandedOff = q.owner.chosen != nil
 	q.owner.sent, q.owner.claim, q.owner.chosen = true, first.Claim, nil
 	q.state, q.sent, q.asked, q.unused = asking, now, q.joins, false
 	q.asker, q.left, q.canceled, q.again = first, time.Time{}, false, false
@@ -182,7 +182,7 @@ func (q *Queue) over(now time.Time) []*Caller {
 	switch {
 	case q.state == held:
 		return q.endBehind(over, func(summary) bool { return true })
-	case q.gated: // the request is still to be sent, and its response will tell the callers why they get no lock
+	case q.limited: // the request is still to be sent, and its response will tell the callers why they get no lock
 	case q.state == idle && !q.unused: // a caller that keeps waiting would get the name first
 		return q.endBehind(over, func(s summary) bool { return s.callers > s.inGrace })
 	}

@@ -237,7 +237,7 @@ func TestEverything(t *testing.T) {
 			walk(next, left-1)
 		}
 	}
-	walk(&world{q: &Queue{Places: true}, now: start}, depth)
+	walk(&world{q: &Queue{NextWaiters: true}, now: start}, depth)
 	t.Log(paths, "situations")
 	require.Greater(t, paths, 1000)
 }

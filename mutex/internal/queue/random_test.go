@@ -21,7 +21,7 @@ func TestNoCallerIsForgotten(t *testing.T) {
 }
 
 func play(t *testing.T, rng *rand.Rand) {
-	q := Queue{Places: rng.IntN(2) == 0}
+	q := Queue{NextWaiters: rng.IntN(2) == 0}
 	now, wake := start, time.Time{}
 	var callers []*Caller
 	grants := 0

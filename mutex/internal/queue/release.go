@@ -15,20 +15,20 @@ type reacquireWindow struct {
 // maxWindow is the length of a reacquireWindow. A longer window raises the throughput, but other processes wait longer.
 const maxWindow = 120 * time.Millisecond
 
-// maxPasses limits the number of consecutive handoffs, and maxWindow limits their total time. After that the name is
+// maxHandoffs limits the number of consecutive handoffs, and maxWindow limits their total time. After that the name is
 // really released, because some clients can only acquire it when they find it free: TryLock, large sets, and clients
 // that do not use next-waiter rows.
-const maxPasses = 12
+const maxHandoffs = 12
 
 // Successor decides, before this process releases the name, whether to hand it off to a new owner ID instead. If so, it
 // returns the claim and the waiting time to send. The new ID then counts as sent, so after Released, Next either sends
 // a request with it or cleans it up.
 func (q *Queue) Successor(now time.Time) (claim Claim, waited time.Duration, ok bool) {
-	if q.count() == 0 || !q.Places || q.took > maxWindow { // a slow store needs all the time of an Unlock for the release
+	if q.count() == 0 || !q.NextWaiters || q.took > maxWindow { // a slow store needs all the time of an Unlock for the release
 		return Claim{}, 0, false
 	}
 	hold := now.Sub(q.granted)
-	if q.passed += max(hold, maxWindow/maxPasses); q.passed > maxWindow {
+	if q.handedOffFor += max(hold, maxWindow/maxHandoffs); q.handedOffFor > maxWindow {
 		return Claim{}, 0, false
 	}
 	if !q.window.since.IsZero() {
@@ -58,7 +58,7 @@ func (q *Queue) Released(now time.Time) {
 	} else {
 		q.window = reacquireWindow{}
 	}
-	if !q.Places && q.count() > 0 {
+	if !q.NextWaiters && q.count() > 0 {
 		q.poll.askAt = now.Add(fairPause(&q.keptSince, now))
 	}
 }
@@ -73,6 +73,6 @@ func (q *Queue) endHold(now time.Time) {
 	q.state, q.released, q.hold = idle, now, now.Sub(q.granted)
 	q.owner.since, q.poll = now, poll{askAt: now}
 	if !q.owner.sent {
-		q.passed = 0
+		q.handedOffFor = 0
 	}
 }

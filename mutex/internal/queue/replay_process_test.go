@@ -198,7 +198,7 @@ func (p *process) lock(name string, how patience, work time.Duration, done func(
 	w := p.waiter(how, work, done)
 	q := p.names[name]
 	if q == nil {
-		q = &nameQueue{name: name, rules: queue.Queue{Places: true, Beat: &p.beat}}
+		q = &nameQueue{name: name, rules: queue.Queue{NextWaiters: true, Beat: &p.beat}}
 		q.init(p, &q.rules.Callers, q.advance)
 		p.names[name] = q
 	}
@@ -266,9 +266,9 @@ func (q *nameQueue) unlock(held store.Claim, done func()) {
 		if _, waited, ok := q.rules.Successor(q.now()); ok {
 			q.owner = q.claim(q.name)
 			q.mayHaveRow[q.owner.Owner] = true
-			pass := q.owner
-			pass.Predecessor, pass.Waited = held.Owner, waited
-			q.server.send(&call{execute: func() { q.handedOff = q.server.acquire(pass) == nil }, responded: func() {
+			handoff := q.owner
+			handoff.Predecessor, handoff.Waited = held.Owner, waited
+			q.server.send(&call{execute: func() { q.handedOff = q.server.acquire(handoff) == nil }, responded: func() {
 				if q.handedOff {
 					released()
 				} else {

@@ -50,15 +50,15 @@ func (s *server) row(name string) store.Lease {
 
 // acquire executes an Acquire. It returns nil for a grant, and otherwise the reason for the refusal.
 func (s *server) acquire(c store.Claim) *store.HeldError {
-	place := c.Place()
-	d := store.Decide(c, s.now(), s.row(c.Name), s.row(place))
+	nextWaiter := c.Place()
+	d := store.Decide(c, s.now(), s.row(c.Name), s.row(nextWaiter))
 	if d.Refusal == nil {
 		s.rows[c.Name] = d.Row
 	}
 	if d.Place != nil {
-		s.rows[place] = *d.Place
+		s.rows[nextWaiter] = *d.Place
 	} else if d.DropPlace {
-		delete(s.rows, place)
+		delete(s.rows, nextWaiter)
 	}
 	return d.Refusal
 }

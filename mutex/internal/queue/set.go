@@ -18,9 +18,9 @@ import (
 type Set struct {
 	Notified bool // as in [Queue]
 
-	names  []string // sorted
-	places bool     // the store supports next-waiter rows
-	turns  *Turns
+	names       []string // sorted
+	nextWaiters bool     // the store supports next-waiter rows
+	turns       *Turns
 
 	Callers
 	since     time.Time // since when the process has waited
@@ -70,10 +70,10 @@ func (p *Plan) due(now, at time.Time) bool {
 // MaxSmallSet is the largest set in which each name has its own line, and whose names can be tried one by one.
 const MaxSmallSet = 16
 
-// NewSet returns a Set for names, which must be sorted and distinct. places says whether the store supports next-waiter
+// NewSet returns a Set for names, which must be sorted and distinct. nextWaiters says whether the store supports next-waiter
 // rows. If random is nil, the global source is used.
-func NewSet(names []string, places bool, turns *Turns, random *rand.Rand) *Set {
-	s := &Set{names: names, places: places, turns: turns, bids: map[string]*Bid{}, held: map[string]*Bid{}}
+func NewSet(names []string, nextWaiters bool, turns *Turns, random *rand.Rand) *Set {
+	s := &Set{names: names, nextWaiters: nextWaiters, turns: turns, bids: map[string]*Bid{}, held: map[string]*Bid{}}
 	s.Random, s.line.index = random, below(random, len(names))
 	return s
 }
@@ -102,7 +102,7 @@ func (s *Set) Full() bool { return len(s.held) == len(s.names) }
 
 // Next returns what to do now. Call it after every event, and at the time in Plan.At.
 func (s *Set) Next(now time.Time) (p Plan) {
-	p.Over, s.gated = s.over(now), false
+	p.Over, s.limited = s.over(now), false
 	s.noticeOverdue(now, &p)
 	s.cancelOverdue(now, &p)
 	switch {
@@ -114,12 +114,12 @@ func (s *Set) Next(now time.Time) (p Plan) {
 	case s.awaitsCleanUp(now, &p):
 	case s.lastChance() || s.inGrace() > 0 && len(s.search.free) > 0 || p.due(now, s.paused):
 		for _, step := range [...]func(*Set, time.Time, *Plan){(*Set).retake, (*Set).take, (*Set).survey, (*Set).waitInLine} {
-			if p.Ask == nil && !p.Survey && !s.gated {
+			if p.Ask == nil && !p.Survey && !s.limited {
 				step(s, now, &p)
 			}
 		}
 	}
-	s.leaveGate()
+	s.leaveLimiter()
 	p.GiveUp, s.spent = s.spent, nil
 	p.At = earlier(p.At, s.nextEnd())
 	return p
@@ -236,7 +236,7 @@ func (s *Set) Busy(now time.Time, b *Bid) {
 func (s *Set) Failed(now time.Time, b *Bid, after time.Duration) {
 	s.finishTimed(now, b)
 	s.pause(now, after)
-	if s.line.bid == nil && s.places && b.SetLine == s.large() {
+	if s.line.bid == nil && s.nextWaiters && b.SetLine == s.large() {
 		s.line.bid, b.retakes = b, false // retry with the same owner ID, because the name may have been granted
 	}
 	if b == s.line.bid {
@@ -293,7 +293,7 @@ func (s *Set) Released(now time.Time, b *Bid) {
 	delete(s.held, b.Name)
 	s.hold, s.idle = now.Sub(b.granted), time.Time{}
 	s.search.released = append(s.search.released, b)
-	if s.places {
+	if s.nextWaiters {
 		return
 	}
 	if pause := fairPause(&s.keptSince, now); pause > 0 {

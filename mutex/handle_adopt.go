@@ -1,0 +1,234 @@
+package mutex
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/aaravsoft/leasehold/internal/call"
+	"github.com/aaravsoft/leasehold/internal/clock"
+	"github.com/aaravsoft/leasehold/internal/handle"
+	"github.com/aaravsoft/leasehold/internal/tenure"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// Adopt turns a detached lock into a guard, and uses up the handle. The guard is like one from [Client.Lock]: it has a new
+// fencing token, the client renews it, and Unlock frees the lock. No other caller can get the lock in between.
+//
+// If several calls adopt one handle, for example because a queue has delivered a message twice, exactly one of them
+// succeeds. The others get [ErrLost], as does a call whose lock has expired, or was released or broken.
+//
+// ctx and the options work as in Lock, except that [WithMinHold], [WithHistory] and [WithJoin] are [ErrInvalid]. The lock
+// keeps its metadata unless [WithMetadata] replaces it. Adopt waits while the store is unavailable, and while a guard has
+// borrowed the lock. If it gives up with [ErrUnclear], it may have used up the handle, and then frees the lock.
+// To make that rare, Adopt retries for five seconds once it has sent its statement, even if [WithWait] is shorter.
+// With replicas, [Config].ConfirmTimeout is added to those five seconds.
+func (c *Client) Adopt(ctx context.Context, h Handle, opts ...Option) (g *Guard, err error) {
+	err = c.withHandle(ctx, "adopt", h, func(h handle.Handle) error {
+		g, err = (&adoption{handleCall: handleCall{client: c, handle: h}}).run(ctx, opts)
+		return err
+	})
+	return g, err
+}
+
+// Borrow is like [Client.Adopt], but the handle stays valid: the guard's Unlock gives the lock back to the handle, for the
+// duration that was given to [Client.Detach]. Use Borrow to run several steps under one lock. Each step gets a new
+// fencing token.
+//
+// Only one guard at a time can borrow a lock, and other calls of Borrow and Adopt wait for it. If the borrower crashes, or
+// loses its connection to the database, the lock is not freed. It returns to the handle when the borrower's TTL is over.
+// Waiting calls poll, and are not served in order: a process that borrows again at once can keep others waiting.
+func (c *Client) Borrow(ctx context.Context, h Handle, opts ...Option) (g *Guard, err error) {
+	err = c.withHandle(ctx, "borrow", h, func(h handle.Handle) error {
+		g, err = (&adoption{handleCall: handleCall{client: c, handle: h}, borrows: true}).run(ctx, opts)
+		return err
+	})
+	return g, err
+}
+
+// adoption is one call of Adopt or Borrow.
+type adoption struct {
+	handleCall
+	borrows bool
+
+	options   options
+	waiter    *waiter
+	announced bool // the Waiting event was emitted
+	polling   bool // the last attempt has found a live borrower
+
+	sent      bool             // a takeover was sent
+	firstSent clock.Instant    // when the first one was
+	takeovers []*tenure.Tenure // those that need a cleanup if the call fails
+	mayOwn    bool             // one of them has succeeded, or has an unknown outcome
+}
+
+var errOptionOfLock = fmt.Errorf("%w option: WithMinHold, WithHistory and WithJoin cannot be used with a handle", ErrInvalid)
+
+func (a *adoption) run(ctx context.Context, opts []Option) (*Guard, error) {
+	o, t, err := a.client.check(ctx, a.handle.Name, opts)
+	if err != nil {
+		return nil, err
+	}
+	if o.minHold > 0 || o.history > 0 || o.join {
+		return nil, errOptionOfLock
+	}
+	o.drops, a.timing = a.client.newDropWatch(), t
+	r := a.client.traced(ctx, a.handle.Name, o, a.wait)
+	return r.guard, r.err
+}
+
+// wait retries until the caller has the lock or has to give up.
+func (a *adoption) wait(ctx context.Context, o options) (r result) {
+	c := a.client
+	a.options, a.waiter = o, c.newWaiter(ctx, o, a.timing)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	if o.parent != nil { // There is no point in waiting for a guard whose context would be canceled from the start.
+		defer context.AfterFunc(o.parent, func() { cancel(call.ContextError(o.parent)) })()
+	}
+	defer context.AfterFunc(c.open, func() { cancel(ErrClosed) })()
+	a.deadline = a.waitEnds().Add(a.waiter.Grace)
+	err := retry(ctx, c.closing, a.timeLeftToWait, func(first bool) error {
+		r = a.attempt(ctx, first)
+		return r.err
+	})
+	if err == nil {
+		o.applyTo(r.guard, a.waiter.outer)
+		return r
+	}
+	c.events.call(a.waiter.cancelParent)
+	for _, t := range a.takeovers {
+		a.cleanUp(t)
+	}
+	if c.isClosing() && errors.Is(err, ErrClosed) {
+		err = ErrClosed // without the class of the request that Close has interrupted
+	}
+	// The row of a takeover lasts for at least its trust window. Until then, a row that is missing was not lost by this call.
+	lostToOthers := errors.Is(err, ErrLost) && c.clk.Now().Since(a.firstSent) < a.timing.trust()
+	if a.mayOwn && !a.borrows && !lostToOthers {
+		err = outcomeUnknown("adopt", err)
+	}
+	return result{err: err}
+}
+
+// waitEnds returns when the time of WithWait is over.
+func (a *adoption) waitEnds() time.Time {
+	if a.options.wait < 0 {
+		return a.waiter.started.AddDate(100, 0, 0)
+	}
+	return a.waiter.Until
+}
+
+// attempt takes the row over if no other guard may be using it.
+func (a *adoption) attempt(ctx context.Context, first bool) result {
+	c := a.client
+	row, err := a.availableRow(ctx, first)
+	if a.polling = errors.Is(err, ErrHeld); a.polling {
+		a.deadline, a.extended, a.sent = a.waitEnds().Add(a.waiter.Grace), 0, a.mayOwn
+	}
+	// Do not use up the handle for a guard that would be canceled from the start.
+	switch {
+	case err != nil:
+		return result{err: err}
+	case c.isClosing():
+		return result{err: ErrClosed}
+	case a.waiter.parent.Err() != nil:
+		return result{err: call.ContextError(a.waiter.parent)}
+	}
+	if !a.sent {
+		a.sent, a.firstSent = true, c.clk.Now()
+		if !a.borrows { // From now on, giving up would cost the lock.
+			left := max(time.Until(a.deadline), handleLimit)
+			a.deadline, a.forReplicas = time.Now().Add(left), max(handleLimit+a.timing.confirm-left, 0)
+		}
+	}
+	t := a.newTakeover(row)
+	grant := a.takeOver(ctx, t, row.Owner)
+	if t.Doubtful() {
+		a.takeovers = append(a.takeovers, t)
+	}
+	if a.mayOwn = a.mayOwn || grant.Err == nil || errors.Is(grant.Err, ErrUnclear); grant.Err != nil {
+		return result{err: grant.Err}
+	}
+	if err := a.awaitReplicas(ctx, grant.Lease, a.timing.confirm); err != nil {
+		return result{err: err}
+	}
+	if grant = (&attempt{client: c, timing: a.timing}).rejectSlowGrant(grant); grant.Err != nil {
+		return result{err: grant.Err}
+	}
+	c.hold(a.waiter, t, a.timing, grant, func(*heldLock) {})
+	return <-a.waiter.result
+}
+
+// availableRow returns the row if the call may take it over.
+func (a *adoption) availableRow(ctx context.Context, first bool) (store.Lease, error) {
+	if a.polling { // A read is enough to keep waiting.
+		switch row, err := a.suggestedRow(ctx); {
+		case err != nil, a.handle.IsIdle(row):
+			return row, err
+		case a.handle.InUse(row) && !store.IsBroken(row.Owner):
+			return row, &HeldError{Lease: row}
+		}
+	}
+	row, err := a.findRow(ctx, first, func(row store.Lease) bool { return a.wrote(row) || a.handle.InUse(row) })
+	// If an earlier attempt has written the row, its response was lost, late or not confirmed by the replicas. Only a grant
+	// has a fencing token, so the call takes the row over from that attempt.
+	if err != nil || a.wrote(row) {
+		return row, err
+	}
+	if err := handleLoss(a.handle, row); err != nil || !a.handle.InUse(row) {
+		return row, err
+	}
+	for _, outer := range a.waiter.outer {
+		if outer.Owner() == row.Owner && outer.Remaining() > 0 {
+			return row, fmt.Errorf("%w; WithJoin works with Lock and the name, not with a handle", ErrNested)
+		}
+	}
+	if a.client.cleaner.Clear(ctx, row.Owner, maxGrace) { // An earlier call of this client had failed to give the row back.
+		return row, tenure.ErrRowChanged
+	}
+	return row, &HeldError{Lease: row}
+}
+
+// wrote reports whether one of the attempts has written the row, and the row is still live.
+func (a *adoption) wrote(row store.Lease) bool {
+	return row.Left > 0 && slices.ContainsFunc(a.takeovers, func(t *tenure.Tenure) bool { return t.Claim().Owner == row.Owner })
+}
+
+// newTakeover returns a new owner ID for the row.
+func (a *adoption) newTakeover(row store.Lease) *tenure.Tenure {
+	h, instance, metadata := a.handle, a.client.cfg.Instance, cmp.Or(a.options.metadata, row.Metadata)
+	if !a.borrows {
+		return a.newTenure(store.Claim{Name: h.Name, Owner: store.NewOwner(instance), TTL: a.timing.ttl, Metadata: metadata})
+	}
+	lender := row.Owner
+	if a.wrote(row) {
+		lender = a.takeovers[0].Heir.Owner
+	}
+	// See [handle.Handle.InUse] for the longer TTL.
+	t := a.newTenure(store.Claim{Name: h.Name, Owner: h.NewBorrowedOwner(instance), TTL: a.timing.ttl + h.Duration, Metadata: metadata})
+	t.Heir = &store.Claim{Name: h.Name, Owner: h.NewReturnedOwner(lender), TTL: h.Duration, Metadata: metadata}
+	return t
+}
+
+// timeLeftToWait is the retry policy. It also reports the failed attempt to the hooks.
+func (a *adoption) timeLeftToWait(err error) time.Duration {
+	if !errors.Is(err, ErrHeld) && !errors.Is(err, ErrUnavailable) {
+		return 0
+	}
+	event := Event{Name: a.handle.Name, Waited: time.Since(a.waiter.started), Err: err}
+	a.client.events.emit(evRefused, event)
+	left := time.Until(a.waitEnds())
+	if left > 0 && !a.announced {
+		a.announced = true
+		a.client.events.emit(evWaiting, event)
+	}
+	// After its wait, Lock still has a grace period for a request that is under way. Here that may take several attempts.
+	if a.sent || isBusy(err) || errors.Is(err, store.ErrLimit) {
+		left = max(left, a.timeLeft(err))
+	}
+	return left
+}

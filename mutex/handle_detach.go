@@ -1,0 +1,129 @@
+package mutex
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/aaravsoft/leasehold/guard"
+	"github.com/aaravsoft/leasehold/internal/handle"
+	"github.com/aaravsoft/leasehold/internal/link"
+	"github.com/aaravsoft/leasehold/internal/tenure"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// Detach keeps the lock of g for the duration d without a guard, and returns a handle for it. The lock no longer depends on
+// this process: any client of the same table can use the handle to extend, release, adopt or borrow the lock. If none
+// does, the lock expires after d, which must be from 200 ms to 30 days.
+//
+// Like Unlock, Detach first cancels the guard's context and stops its renewals, and a later Unlock releases nothing. No
+// context tells anybody when a detached lock ends, so do the work that needs protection under a guard from [Client.Adopt]
+// or [Client.Borrow].
+//
+// A plain lock, a lock from a [Set] and a read lock can be detached. The error is [ErrInvalid] for a guard of LockAll, a
+// write lock, a guard that has joined another one, a lock with a minimum hold or a history, and inside DoTx. It is
+// [ErrMisconfigured] if the store is not a [store.Passer] and a [store.Inspector], as all stores of this module are. In
+// these cases the guard stays as it was.
+//
+// After any other error the guard is unlocked, and the client releases the lock. A borrowed lock goes back to its old
+// handle instead, although it may have been freed if the error matches [ErrUnclear]. The error is [ErrLost] if the lock
+// was lost before, and [ErrUnavailable] if the store or its replicas did not confirm the change. Detach takes no
+// context, because callers would pass the one that it cancels. It retries like Unlock, for at most five seconds, and
+// waits for replicas like Lock.
+func (c *Client) Detach(g *Guard, d time.Duration) (Handle, error) {
+	if g == nil {
+		return "", fmt.Errorf("mutex: detach: %w guard: it is nil", ErrInvalid)
+	}
+	request := &detachment{duration: d}
+	err := c.prepareDetach(g, request)
+	if err == nil {
+		err = g.Unlock() // It cancels the context, and only then calls [heldLock.handOffToHandle].
+	}
+	if err != nil {
+		return "", fmt.Errorf("mutex: detach %q: %w", g.Name(), err)
+	}
+	return request.handle, nil
+}
+
+// detachment asks the Unlock of a lock to detach the lock instead of releasing it.
+type detachment struct {
+	duration time.Duration
+	handle   Handle // the result; it is set before Unlock returns nil
+}
+
+// prepareDetach checks that the guard can be detached, and leaves the request for its Unlock.
+func (c *Client) prepareDetach(g *Guard, request *detachment) error {
+	if d := request.duration; d < handle.MinDuration || d > handle.MaxDuration {
+		return fmt.Errorf("%w duration %v: it must be from %v to 30 days", ErrInvalid, d, handle.MinDuration)
+	}
+	if !c.took(g) {
+		return fmt.Errorf("%w guard: only the client that has acquired it can detach it", ErrInvalid)
+	}
+	if err := link.Of(g).CheckDetachable(); err != nil {
+		return err
+	}
+	if err := c.checkHandleSupport(); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	h := c.held[g.Owner()]
+	c.mu.Unlock()
+	switch {
+	case h != nil && (h.minHold > 0 || h.record != nil):
+		return fmt.Errorf("%w guard: it has a minimum hold or a history, which cannot move to another process", ErrInvalid)
+	case h != nil && h.detachment.CompareAndSwap(nil, request):
+		return nil
+	}
+	if loss, lost := g.Err().(*LostError); lost { //nolint:errorlint // a wrapped one is about an outer lock
+		_ = g.Unlock() // It returns the same loss, and deletes the row in the background.
+		return loss
+	}
+	return fmt.Errorf("%w guard: it is already unlocked or detached", ErrInvalid)
+}
+
+// tooLateToDetach makes a Detach fail that comes after Unlock has decided what to do with the row.
+var tooLateToDetach detachment
+
+// handOffToHandle is the step of Unlock that gives the row to a new handle instead of deleting it. If that fails, it does what
+// Unlock would have done. The guard's context is canceled already.
+func (h *heldLock) handOffToHandle(request *detachment, within time.Duration) error {
+	c, ctx, own := h.client, context.Background(), h.tenure.Claim()
+	k := c.newHandleCall(handle.New(own.Name, request.duration), h.ttl, within)
+	next := k.newTenure(store.Claim{Name: own.Name, Owner: k.handle.NewDetachedOwner(c.cfg.Instance), TTL: k.handle.Duration, Metadata: own.Metadata})
+	next.Predecessor = h.tenure
+
+	var row store.Lease
+	mayHaveHandedOff := false
+	err := retry(ctx, nil, k.timeLeft, func(bool) (err error) {
+		res := k.takeOver(ctx, next, own.Owner)
+		mayHaveHandedOff = mayHaveHandedOff || res.Err == nil || errors.Is(res.Err, ErrUnclear)
+		if row = res.Lease; res.Kind != tenure.Refused && !tenure.RowMayExplain(res.Err) {
+			return res.Err
+		}
+		// All attempts have the same owner ID, so this renewal succeeds if any of them was applied.
+		if row, err = k.renew(ctx, next.Claim().Owner); !errors.Is(err, ErrLost) {
+			return err
+		}
+		if loss := store.Lost(own, row); loss != nil {
+			return &LostError{Name: own.Name, Owner: own.Owner, Reason: guard.ReasonFor(own.Owner, row), Err: loss}
+		}
+		return res.Err
+	})
+	if err == nil {
+		err = k.awaitReplicas(ctx, row, k.timing.confirm)
+	}
+	if err == nil {
+		h.tenure.Gone()
+		request.handle = Handle(k.handle.Encode())
+		return nil
+	}
+	_, releaseErr := h.tenure.Release(c.releaseLimit(0), 0)
+	c.cleaner.Adopt(h.tenure, releaseErr)
+	k.cleanUp(next)
+	// A wrong configuration keeps its class, unless the caller needs to know that an older handle may have ended.
+	if mayHaveHandedOff && (h.tenure.Heir != nil || !errors.Is(err, ErrMisconfigured)) {
+		return outcomeUnknown("detach", err)
+	}
+	return err
+}

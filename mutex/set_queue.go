@@ -1,0 +1,267 @@
+package mutex
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/aaravsoft/leasehold/internal/call"
+	"github.com/aaravsoft/leasehold/internal/tenure"
+	"github.com/aaravsoft/leasehold/mutex/internal/gate"
+	"github.com/aaravsoft/leasehold/mutex/internal/queue"
+	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/breaker"
+)
+
+// setQueue is to a [Set] what [nameQueue] is to a single name: it sends the requests that its rules ask for. Unlike a
+// nameQueue, it may have several requests in flight, each for another name of the set. Client.mu guards all fields.
+type setQueue struct {
+	waitList
+	rules   *queue.Set
+	tenures map[*queue.Bid]*tenure.Tenure // the owner ID of each bid, until it is granted or cleaned up
+	newest  *heldLock                     // the lock that was granted last, while it is held
+
+	requests context.Context
+	cancel   context.CancelFunc                // cancels the requests in flight
+	cancels  map[*queue.Bid]context.CancelFunc // each cancels one of them
+	asked    time.Time                         // when the first request since the last response was sent, or zero
+}
+
+// enqueue puts a caller in the queue of the set.
+func (s *Set) enqueue(w *waiter) (*waitList, error) {
+	c := s.client
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return nil, ErrClosed
+	}
+	q := c.sets[s.line]
+	if q == nil {
+		q = &setQueue{waitList: waitList{set: s}, rules: queue.NewSet(s.names, c.nextWaiters, &s.turns, nil), tenures: map[*queue.Bid]*tenure.Tenure{}}
+		q.cancels = map[*queue.Bid]context.CancelFunc{}
+		q.init(c, s.label, q, &q.rules.Callers)
+		q.requests, q.cancel = context.WithCancel(context.Background())
+		c.sets[s.line] = q
+	}
+	q.rules.Join(time.Now(), &w.Caller)
+	q.add(w)
+	return &q.waitList, nil
+}
+
+func (q *setQueue) close() {
+	q.refuseAll(ErrClosed)
+	q.cancel()
+	q.advance()
+}
+
+// advance implements [waitQueue].
+func (q *setQueue) advance() {
+	for sent := true; sent && q.client.sets[q.set.line] == q; {
+		now := time.Now()
+		var keptBack error
+		if !q.rules.Full() {
+			keptBack = q.keptBack(now)
+		}
+		plan := q.rules.Next(now)
+		if (plan.Done || q.client.closed) && len(q.tenures) == 0 {
+			delete(q.client.sets, q.set.line)
+			plan.At = time.Time{}
+		}
+		q.settle(plan.Over, keptBack, q.last != nil && q.rules.Blocked(), plan.At)
+		sent = q.follow(plan)
+	}
+}
+
+// follow carries out a plan of the rules, and reports whether it has sent a request.
+func (q *setQueue) follow(plan queue.Plan) bool {
+	c := q.client
+	for _, b := range plan.Cancel {
+		q.cancels[b]()
+	}
+	if plan.Stop {
+		q.cancel()
+		q.requests, q.cancel = context.WithCancel(context.Background())
+	}
+	for _, b := range plan.GiveUp {
+		t := q.tenures[b]
+		c.tasks.start(func() {
+			q.cleanUp(t, b.Claim.TTL, func() {
+				delete(q.tenures, b)
+				q.rules.Cleaned(b)
+			})
+		})
+	}
+	if !plan.Survey && plan.Ask == nil {
+		return false
+	}
+	if q.asked.IsZero() {
+		q.asked = time.Now()
+	}
+	ctx, r := q.requests, c.limiter.Send(time.Now())
+	if plan.Survey {
+		c.tasks.start(func() { q.survey(ctx, r) })
+	} else {
+		t := q.tenureOf(plan.Ask)
+		ctx, q.cancels[plan.Ask] = context.WithCancel(ctx)
+		c.tasks.start(func() { q.ask(ctx, r, plan.Ask, t) })
+	}
+	return true
+}
+
+func (q *setQueue) tenureOf(b *queue.Bid) *tenure.Tenure {
+	if q.tenures[b] == nil {
+		line := ""
+		if b.SetLine {
+			line = q.set.line
+		}
+		q.tenures[b] = q.client.newTenure(b.Name, line, b.Claim, q.client.cfg.timing(b.Claim.TTL))
+	}
+	return q.tenures[b]
+}
+
+// minSurveyLimit is the minimum timeout of a bulk read. Reading many names takes time, however short the TTL is.
+const minSurveyLimit = 2 * time.Second
+
+// survey finds out with one bulk read which names are free. If the store has no bulk read, every name is worth a try.
+func (q *setQueue) survey(ctx context.Context, r gate.Call) {
+	c, found, timing := q.client, store.Survey{Free: q.set.names}, q.client.cfg.timing(q.client.cfg.TTL)
+	var err error
+	if c.surveyor != nil {
+		found, err = c.calls.Survey(ctx, max(timing.attempt(), minSurveyLimit), guardedSurveyor{c.surveyor, c.breaker}, q.set.names)
+	}
+	if err != nil && ctx.Err() == nil {
+		c.events.emit(evRefused, Event{Name: q.name, Err: err})
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	q.asked = time.Time{}
+	if err == nil {
+		q.rules.Surveyed(time.Now(), found)
+		if len(found.Free) == 0 && found.Latest.Owner != "" && !q.asksAs(found.Latest) {
+			q.last = &HeldError{Lease: found.Latest}
+			q.refuseNested()
+		}
+	} else {
+		q.rules.SurveyFailed(time.Now(), call.RetryAfter(err))
+		if kind := q.note(tenure.Result{Kind: kindOf(err, tenure.Failed), Err: err}, timing, ctx.Err() != nil); kind == tenure.Fatal {
+			q.refuseAll(err)
+		} else if kind == tenure.Postponed {
+			q.rules.Postponed(time.Now(), call.RetryAfter(err))
+		}
+	}
+	q.advance()
+	switch {
+	case c.surveyor == nil:
+		c.endCall(r, gate.Untimed)
+	case err == nil:
+		c.endCall(r, gate.Refused)
+	default:
+		c.endRequest(&r, tenure.Result{Kind: tenure.Failed, Err: err})
+	}
+}
+
+// asksAs reports whether a row was written by one of this queue's own requests, whose response has not arrived.
+func (q *setQueue) asksAs(row store.Lease) bool {
+	t := q.tenures[q.rules.Bid(row.Name)]
+	return t != nil && t.Claim().Owner == row.Owner
+}
+
+// guardedSurveyor sends bulk reads through the circuit breaker, if there is one.
+type guardedSurveyor struct {
+	store.Surveyor
+	breaker *breaker.Store
+}
+
+func (s guardedSurveyor) Survey(ctx context.Context, names []string) (found store.Survey, err error) {
+	if s.breaker == nil {
+		return s.Surveyor.Survey(ctx, names)
+	}
+	err = s.breaker.Read(ctx, func() (err error) {
+		found, err = s.Surveyor.Survey(ctx, names)
+		return err
+	})
+	return found, err
+}
+
+// ask makes one attempt for a name of the set. If the name is granted, the first caller gets the guard.
+func (q *setQueue) ask(ctx context.Context, r gate.Call, b *queue.Bid, t *tenure.Tenure) {
+	c, timing := q.client, q.client.cfg.timing(b.Claim.TTL)
+	at := &attempt{client: c, tenure: t, timing: timing, began: time.Now(), waits: b.Waits, waited: b.Waited, call: r}
+	res := at.run(ctx, func(why error) {
+		q.last, q.asked = why, time.Time{}
+		q.rules.Confirming(b)
+		q.advance()
+	})
+
+	c.mu.Lock()
+	w := q.report(ctx, b, res, timing)
+	q.cancels[b]()
+	delete(q.cancels, b)
+	q.advance()
+	c.endRequest(&at.call, res)
+	c.mu.Unlock()
+	if w != nil {
+		c.hold(w, t, timing, res, func(h *heldLock) {
+			q.newest = h
+			h.leaveSet = func() {
+				if q.newest == h {
+					q.newest = nil
+				}
+				q.rules.Released(time.Now(), b)
+				q.advance()
+			}
+		})
+	}
+}
+
+// report passes the result of an attempt to the rules. It returns the waiter who gets the grant, or nil.
+func (q *setQueue) report(ctx context.Context, b *queue.Bid, res tenure.Result, timing timing) (w *waiter) {
+	now := time.Now()
+	q.asked = time.Time{}
+	switch q.note(res, timing, ctx.Err() != nil) {
+	case tenure.Granted:
+		if w = q.winner(q.rules.Granted(now, b), res.Lease); w != nil {
+			delete(q.tenures, b)
+		}
+	case tenure.Unusable:
+		q.rules.Unusable(now, b)
+	case tenure.Refused:
+		q.refuseNested()
+		q.rules.Notified = q.client.listener.active
+		q.rules.Refused(now, b, res.Held)
+		if res.Held.Next && !b.SetLine || queue.FarBack(res.Held) { // stores report no releases for the line of a set
+			q.listenAfter(res.Held)
+		}
+	case tenure.Postponed:
+		q.rules.Failed(now, b, call.RetryAfter(res.Err))
+		q.rules.Postponed(now, call.RetryAfter(res.Err))
+	case tenure.Failed:
+		switch failed, ok := errors.AsType[*UnavailableError](res.Err); {
+		case ctx.Err() != nil:
+			q.rules.Canceled(now, b)
+		case ok && failed.Busy:
+			q.rules.Busy(now, b)
+		default:
+			q.rules.Failed(now, b, call.RetryAfter(res.Err))
+		}
+	case tenure.Fatal:
+		q.refuse(res.Err, q.rules.FailedForGood(b)...)
+	}
+	return w
+}
+
+// freed implements [waitQueue].
+func (q *setQueue) freed(name string) {
+	if q.rules.ReleasedElsewhere(time.Now(), name) {
+		q.advance()
+	}
+}
+
+// why implements [waitQueue].
+func (q *setQueue) why() error {
+	if q.rules.Full() && q.newest != nil {
+		return q.newest.refusal()
+	}
+	return q.latestReason(q.asked, maxGrace)
+}

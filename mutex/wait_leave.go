@@ -1,0 +1,100 @@
+package mutex
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/aaravsoft/leasehold/internal/tenure"
+	"github.com/aaravsoft/leasehold/mutex/internal/gate"
+	"github.com/aaravsoft/leasehold/mutex/internal/queue"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// This file handles waits that end without a lock.
+
+// leave removes a caller whose context was canceled, and returns the reason why it has no lock.
+func (c *Client) leave(cpu *cpuLimiter, l *waitList, w *waiter) error {
+	var why error
+	cpu.run(func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		why = l.remove(w)
+	})
+	if why != nil {
+		return why
+	}
+	r := <-w.result
+	if r.err == nil { // the grant arrived just as the caller gave up
+		c.tasks.start(func() { r.held.giveBack(r.guard) })
+		return &store.UnavailableError{Op: "acquire", Err: errTooLate}
+	}
+	return r.err
+}
+
+// remove takes a caller out of the list, and returns the reason why it has no lock. It returns nil if the caller has
+// left the list already, because its result is on the way.
+func (l *waitList) remove(w *waiter) (why error) {
+	if w.listed {
+		l.drop(&w.Caller)
+		why = l.queue.why()
+		l.queue.advance()
+	}
+	return why
+}
+
+// refuse ends the waits of some callers with an error. It is called with Client.mu held.
+func (l *waitList) refuse(err error, callers ...*queue.Caller) {
+	for _, caller := range callers {
+		l.drop(caller).result <- result{err: err}
+	}
+}
+
+func (l *waitList) refuseAll(err error) {
+	for caller := l.callers.First(); caller != nil; caller = l.callers.First() {
+		l.refuse(err, caller)
+	}
+}
+
+// cleanUp gives up an owner ID, and deletes any row that its requests may have written. Then it calls done with
+// Client.mu held.
+func (l *waitList) cleanUp(t *tenure.Tenure, within time.Duration, done func()) {
+	c := l.client
+	call := c.beginCleanup()
+	c.cleaner.GiveUp(t, c.releaseLimit(within))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	done()
+	l.queue.advance()
+	c.endCall(call, gate.Untimed) // not a latency sample, because the cleanup may have sent no statement
+}
+
+// latestReason returns the reason why the store has not granted the lock. asked is when the request in flight was sent,
+// or zero.
+//
+// The reason is normally the last response. But once the current request has been in flight for longer than limit, a slow
+// database is the more likely reason, so latestReason reports that instead. The exception is a last response that was a
+// lock timeout, because the current request is probably blocked by the same session.
+func (l *waitList) latestReason(asked time.Time, limit time.Duration) error {
+	if err := l.keptBack(time.Now()); err != nil {
+		return err
+	}
+	if l.last == nil || !asked.IsZero() && time.Since(asked) >= limit && !isBusy(l.last) {
+		return &store.UnavailableError{Op: "acquire", Err: errNoResponse}
+	}
+	return l.last
+}
+
+// explain adds advice to the error of a request that has timed out.
+func (t timing) explain(err error) error {
+	if !errors.Is(err, store.ErrLimit) {
+		return err
+	}
+	return fmt.Errorf("%w; if the store is always this slow, use a longer TTL: with one of %v a grant must arrive within %v",
+		err, t.ttl, t.trust()-t.renew)
+}
+
+var (
+	errNoResponse = errors.New("no response yet")
+	errTooLate    = errors.New("the lock was granted too late, and was released again")
+)

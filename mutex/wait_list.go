@@ -1,0 +1,180 @@
+package mutex
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/aaravsoft/leasehold/internal/tenure"
+	"github.com/aaravsoft/leasehold/mutex/internal/queue"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// waitQueue is a [nameQueue] or a [setQueue]. Its methods are called with Client.mu held.
+type waitQueue interface {
+	// advance asks the rules what to do, and does it. It is called after every event.
+	advance()
+
+	// why returns the reason why the callers have no lock yet.
+	why() error
+
+	// freed reports that another process has released a name. The empty string stands for any name.
+	freed(name string)
+}
+
+// waitList is what the queue of a name and the queue of a set have in common: the waiting callers, the errors that they
+// get, and the ways in which their waits end. The two queues differ only in the requests that they send. Client.mu
+// guards all fields, and is held when the methods are called.
+type waitList struct {
+	client  *Client
+	name    string // for a set, its label
+	set     *Set   // nil for a name
+	queue   waitQueue
+	callers *queue.Callers
+
+	waiters     int       // the number of callers that have neither a result nor left
+	standbys    int       // the number of waiters that have WithStandby
+	unannounced []*waiter // waiters with no Waiting event yet, because they may still get the lock at once
+	nesting     nesting
+
+	last          error       // why the last request was refused or failed; nil before the first response
+	misconfigured time.Time   // since when all requests have failed with ErrMisconfigured, or zero
+	timer         *time.Timer // calls advance again
+}
+
+// init connects the list with the queue that contains it, and with the list of callers in that queue's rules.
+func (l *waitList) init(c *Client, name string, q waitQueue, callers *queue.Callers) {
+	l.client, l.name, l.queue, l.callers = c, name, q, callers
+	callers.Limiter, callers.Ticket.Wake = &c.limiter.Limiter, q.advance
+}
+
+// add registers a waiter whose Caller has just joined the rules.
+func (l *waitList) add(w *waiter) {
+	if len(l.unannounced) > 2*l.waiters { // most of them never had to wait
+		l.unannounced = slices.DeleteFunc(l.unannounced, func(w *waiter) bool { return !w.listed })
+	}
+	if l.waiters == 0 && l.set == nil && errors.Is(l.last, ErrHeld) {
+		l.last = nil // that refusal is stale: by now the name may be free, or the database down
+	}
+	l.client.waiters[&w.Caller] = w
+	l.waiters++
+	if w.listed = true; w.standby {
+		l.standbys++
+	}
+	if l.client.events.wants(evWaiting) && (w.Until.IsZero() || w.Until.After(w.started)) {
+		l.unannounced = append(l.unannounced, w)
+	}
+	if l.nesting.add(w) {
+		l.refuseNested()
+	}
+	l.queue.advance()
+}
+
+// drop removes a caller from the list and from the rules, and returns its waiter.
+func (l *waitList) drop(caller *queue.Caller) *waiter {
+	w := l.client.waiters[caller]
+	delete(l.client.waiters, caller)
+	l.waiters--
+	if w.listed = false; w.standby {
+		l.standbys--
+	}
+	l.callers.Leave(caller)
+	l.nesting.remove(w)
+	return w
+}
+
+// settle is the part of advance that concerns the callers. It fails the callers in over, whose wait has ended, and sets
+// the timer to advance again at the given time. blocked says whether the remaining callers have to wait.
+//
+// keptBack is the error for callers whose request the concurrency limiter has held back. The queue must get it before
+// it asks the rules, because the rules leave the limiter together with their last caller, and the limiter then forgets
+// that wait.
+func (l *waitList) settle(over []*queue.Caller, keptBack error, blocked bool, at time.Time) {
+	for _, caller := range over {
+		l.refuse(cmp.Or(keptBack, l.queue.why()), caller)
+	}
+	l.client.followLimiter()
+	if _, listens := l.client.listener.queues[l.queue]; listens && l.waiters == 0 {
+		l.client.unlisten(l.queue)
+	}
+	if blocked {
+		l.announce()
+	}
+	l.wakeAt(at)
+	l.client.signalChange()
+}
+
+// announce emits the Waiting event for the callers that have not had one yet.
+func (l *waitList) announce() {
+	for _, w := range l.unannounced {
+		if w.listed {
+			l.client.events.emit(evWaiting, Event{Name: l.name, Waited: time.Since(w.started), Err: l.queue.why()})
+		}
+	}
+	l.unannounced = nil
+	l.warnNested()
+}
+
+// note records the result of a request, and returns what it means for the rules. canceled says whether the client itself has
+// canceled the request. In that case a failure says nothing about the store.
+func (l *waitList) note(res tenure.Result, timing timing, canceled bool) tenure.Kind {
+	if res.Kind == tenure.Failed && canceled {
+		return res.Kind
+	}
+	l.client.watchStore(l.name, res)
+	if l.waitsForRepair(res) {
+		res.Kind = tenure.Failed
+	}
+	switch {
+	case res.Kind == tenure.Failed:
+		l.last = timing.explain(res.Err)
+	case res.Kind == tenure.Postponed && errors.Is(l.last, ErrUnavailable): // the store's own error says more than the breaker's
+	case res.Err != nil:
+		l.last = res.Err
+	}
+	return res.Kind
+}
+
+// listenAfter decides after a refusal whether to listen for releases of the name. Listening may cost a connection, so a
+// process does it only if its turn is near.
+func (l *waitList) listenAfter(why *HeldError) {
+	switch {
+	case queue.FarBack(why):
+		l.client.unlisten(l.queue)
+	case l.waiters > 0:
+		l.client.listen(l.queue)
+	}
+}
+
+// winner removes and returns the waiter whom the rules have chosen for a grant. It returns nil if they have chosen
+// nobody.
+func (l *waitList) winner(caller *queue.Caller, lease store.Lease) *waiter {
+	if caller == nil {
+		return nil
+	}
+	w := l.drop(caller)
+	if l.last = nil; l.set != nil || l.waiters > 0 { // the callers who remain need a reason for their wait
+		lease.Token, lease.Version = 0, 0
+		l.last = &HeldError{Lease: lease}
+	}
+	return w
+}
+
+// wakeAt sets the timer that calls advance. The zero time stops it.
+func (l *waitList) wakeAt(at time.Time) {
+	switch {
+	case at.IsZero():
+		if l.timer != nil {
+			l.timer.Stop()
+		}
+	case l.timer == nil:
+		l.timer = time.AfterFunc(time.Until(at), func() {
+			l.client.mu.Lock()
+			defer l.client.mu.Unlock()
+			l.queue.advance()
+		})
+	default:
+		l.timer.Reset(time.Until(at))
+	}
+}

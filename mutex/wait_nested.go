@@ -1,0 +1,157 @@
+package mutex
+
+import (
+	"context"
+	"errors"
+	"reflect"
+
+	"github.com/aaravsoft/leasehold/guard"
+)
+
+// This file detects callers that would wait for a lock that they hold themselves (the respect-the-caller rule).
+//
+// For a single name, the check is simple: if the store reports a holder whose guard is in the caller's context, the
+// caller gets ErrNested. For a set, holding one name while waiting for another is legitimate. It becomes a deadlock
+// only when every name is held by a waiting caller. For example, if both holders of a semaphore with two slots wait for
+// a second slot, neither will ever get one.
+
+// nesting tracks those callers of a [waitList] whose contexts carry guards. Client.mu guards all fields.
+type nesting struct {
+	fresh   map[*waiter]struct{} // not indexed yet, because most callers get their lock without a refusal
+	carried map[string]*carriers // by the guard's owner ID
+	unsure  bool                 // a background caller has waited; its holder may or may not be waiting for it
+	warned  bool
+}
+
+// endsWithGuard reports whether ctx carries a guard and is canceled with it. In that case the holder must be waiting for the
+// caller, because its Unlock would cancel the call. After [context.WithoutCancel], the caller may just as well be background
+// work that the holder does not wait for.
+func endsWithGuard(ctx context.Context) bool {
+	if ctx == nil {
+		return false
+	}
+	for g := range guard.Carried(ctx) {
+		for c := ctx; c != nil && c.Done() != g.Context().Done(); c = parentOf(c) {
+			if c.Done() == nil {
+				return false // no cancellation passes through c
+			}
+		}
+		return true
+	}
+	return false
+}
+
+// parentOf returns the context that ctx embeds, or nil if there is none. Package context has no function for this, but
+// its cancelable contexts and value contexts embed their parents, as most custom contexts do. Without the parent,
+// WithTimeout(WithoutCancel(ctx)) could not be distinguished from WithTimeout(ctx).
+func parentOf(ctx context.Context) context.Context {
+	v := reflect.Indirect(reflect.ValueOf(ctx))
+	if v.Kind() != reflect.Struct {
+		return nil
+	}
+	field, ok := v.Type().FieldByName("Context")
+	if !ok || !field.Anonymous {
+		return nil
+	}
+	embedded, err := v.FieldByIndexErr(field.Index)
+	if err != nil || !embedded.CanInterface() {
+		return nil
+	}
+	parent, _ := reflect.TypeAssert[context.Context](embedded)
+	return parent
+}
+
+// carriers are the waiting callers whose contexts carry the same guard.
+type carriers struct {
+	guard   *Guard
+	waiters map[*waiter]struct{}
+}
+
+// add starts tracking the caller if it carries a guard, and reports whether it does.
+func (n *nesting) add(w *waiter) bool {
+	if len(w.outer) == 0 {
+		return false
+	}
+	if n.fresh == nil {
+		n.fresh, n.carried = map[*waiter]struct{}{}, map[string]*carriers{}
+	}
+	n.fresh[w] = struct{}{}
+	return true
+}
+
+func (n *nesting) remove(w *waiter) {
+	delete(n.fresh, w)
+	for _, g := range w.outer {
+		if c := n.carried[g.Owner()]; c != nil {
+			if delete(c.waiters, w); len(c.waiters) == 0 {
+				delete(n.carried, g.Owner())
+			}
+		}
+	}
+}
+
+// index moves the fresh callers into carried. For a set, only the guards of that set's names count. A caller that holds
+// only some of the names is left out if it has a limited wait or is background work, because then it does not block its
+// holder forever.
+func (n *nesting) index(set *Set) {
+	for w := range n.fresh {
+		delete(n.fresh, w)
+		if set != nil && !w.Until.IsZero() && !set.coveredBy(w.outer) {
+			continue
+		}
+		for _, g := range w.outer {
+			if set != nil && !set.has(g.Name()) {
+				continue
+			}
+			if set != nil && w.background && !set.coveredBy(w.outer) {
+				n.unsure = true
+				break
+			}
+			if n.carried[g.Owner()] == nil {
+				n.carried[g.Owner()] = &carriers{guard: g, waiters: map[*waiter]struct{}{}}
+			}
+			n.carried[g.Owner()].waiters[w] = struct{}{}
+		}
+	}
+}
+
+// covers reports whether the waiting callers together hold all names of the set.
+func (n *nesting) covers(set *Set) bool {
+	if len(n.carried) < len(set.names) {
+		return false
+	}
+	guards := make([]*Guard, 0, len(n.carried))
+	for _, c := range n.carried {
+		guards = append(guards, c.guard)
+	}
+	return set.coveredBy(guards)
+}
+
+// refuseNested fails the callers that carry the guard of the last known holder. That guard may come from another
+// client, but the unique owner ID proves that it is the same lock. For a set, the callers fail only if waiting callers
+// hold all the other names too.
+func (l *waitList) refuseNested() {
+	n := &l.nesting
+	if len(n.fresh) == 0 && len(n.carried) == 0 {
+		return
+	}
+	held, ok := errors.AsType[*HeldError](l.queue.why())
+	if !ok {
+		return
+	}
+	n.index(l.set)
+	if c := n.carried[held.Lease.Owner]; c != nil && c.guard.Remaining() > 0 && (l.set == nil || n.covers(l.set)) {
+		for w := range c.waiters {
+			l.refuse(ErrNested, &w.Caller)
+		}
+	}
+}
+
+// warnNested logs once that the holder of one name in a set is waiting for another. That may be a deadlock, but a
+// client cannot see whether the holders in other processes are waiting too.
+func (l *waitList) warnNested() {
+	if l.set != nil && (len(l.nesting.carried) > 0 || l.nesting.unsure) && !l.nesting.warned {
+		l.nesting.warned = true
+		l.client.events.warn("a nested Lock waits for a set in which it holds a name; if all holders do so, they wait forever", "name", l.name)
+	}
+}

@@ -1,0 +1,193 @@
+package mutex
+
+import (
+	"context"
+	"time"
+
+	"github.com/aaravsoft/leasehold/internal/call"
+	"github.com/aaravsoft/leasehold/internal/tenure"
+	"github.com/aaravsoft/leasehold/mutex/internal/queue"
+)
+
+// nameQueue is the state of one name that this client holds or waits for. However many callers wait, the client sends
+// only one request at a time for the name. The rules in package queue decide when to send it and who gets the lock, and
+// this type carries out their decisions.
+//
+// A call of Lock joins the queue and waits for its result. After each event, [nameQueue.advance] asks the rules what to
+// do next. The events are that a caller arrives or leaves, the store responds, the name is released, or the timer
+// fires. When the store grants the name, [nameQueue.finish] hands the guard to the first waiter. The queue has no
+// goroutine of its own.
+//
+// Client.mu guards all fields.
+type nameQueue struct {
+	waitList
+	rules  queue.Queue
+	holder *heldLock // this client's own lock on the name, or nil
+
+	scheduled []*waiter // the scheduled writers among the waiters; see lookout
+
+	tenure  *tenure.Tenure // tracks the owner ID of the queue's current requests; may be nil
+	timing  timing         // the durations for the tenure's claim
+	attempt *attempt       // in progress, or nil
+	asked   time.Time      // when the request in flight was sent; zero if there is none
+}
+
+// enqueue puts a caller in the queue of a name.
+func (c *Client) enqueue(name string, w *waiter) (*waitList, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return nil, ErrClosed
+	}
+	q := c.queues[name]
+	if q == nil {
+		q = &nameQueue{rules: queue.Queue{Beat: &c.beat, NextWaiters: c.nextWaiters}}
+		q.init(c, name, q, &q.rules.Callers)
+		c.queues[name] = q
+	}
+	q.rules.Join(time.Now(), &w.Caller)
+	if w.lookout != nil {
+		q.scheduled = append(q.scheduled, w)
+	}
+	q.add(w)
+	return &q.waitList, nil
+}
+
+// advance implements [waitQueue].
+func (q *nameQueue) advance() {
+	c := q.client
+	if c.queues[q.name] != q {
+		return // a late timer has called it after the queue was removed
+	}
+	q.refuseScheduled()
+	now := time.Now()
+	keptBack := q.keptBack(now)
+	step := q.rules.Next(now)
+	q.settle(step.Over, keptBack, q.holder != nil || q.last != nil, step.At)
+	switch step.Do {
+	case queue.Wait:
+	case queue.Ask:
+		q.ask(now, step)
+	case queue.Cancel:
+		q.attempt.cancel()
+	case queue.CleanUp:
+		t, within := q.tenure, q.timing.trust()
+		c.tasks.start(func() { q.cleanUp(t, within, q.cleaned) })
+	case queue.Done:
+		delete(c.queues, q.name)
+	}
+}
+
+func (q *nameQueue) cleaned() {
+	q.tenure = nil
+	q.rules.Cleaned()
+}
+
+// why implements [waitQueue].
+func (q *nameQueue) why() error {
+	if q.holder != nil {
+		return q.holder.refusal()
+	}
+	return q.latestReason(q.asked, min(maxGrace, q.timing.attempt()))
+}
+
+// close ends the waits of all callers. It is called with Client.mu held.
+func (q *nameQueue) close() {
+	q.refuseAll(ErrClosed)
+	if q.attempt != nil {
+		q.attempt.cancel()
+	}
+	q.advance()
+}
+
+// ask starts one attempt on behalf of the waiting callers. It is called with Client.mu held.
+func (q *nameQueue) ask(now time.Time, step queue.Step) {
+	c := q.client
+	if q.tenure == nil {
+		q.newOwner(step.Claim)
+	}
+	at := &attempt{client: c, tenure: q.tenure, timing: q.timing, began: now, waits: step.Waits, waited: step.Waited}
+	if !step.HandedOff {
+		at.call = c.limiter.Send(at.began)
+	}
+	q.attempt, q.asked = at, at.began
+	c.tasks.add()
+	at.stop = at.tenure.Start(at.waits && c.nextWaiters, at.waited, func(res tenure.Result) {
+		if at.needsFollowUp(res) {
+			go q.followUp(at, res) // it blocks, and this goroutine may have the results of other names to deliver
+		} else {
+			q.finish(at, res)
+		}
+	})
+}
+
+// followUp makes the further calls that an attempt needs, and then finishes it.
+func (q *nameQueue) followUp(at *attempt, res tenure.Result) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	q.client.mu.Lock()
+	if at.stop = cancel; at.canceled {
+		cancel()
+	}
+	q.client.mu.Unlock()
+	q.finish(at, at.followUp(ctx, res, func(why error) {
+		q.last, q.asked = why, time.Time{} // the store has granted the name, so the previous holder is gone
+	}))
+}
+
+// finish reports the result of an attempt to the rules. If the name was granted, the first caller gets the guard. finish
+// does not block.
+func (q *nameQueue) finish(at *attempt, res tenure.Result) {
+	c := q.client
+	defer c.tasks.done()
+	res = at.review(res)
+
+	c.mu.Lock()
+	c.endRequest(&at.call, res)
+	now := time.Now()
+	q.asked, q.attempt = time.Time{}, nil
+	switch q.note(res, at.timing, at.canceled) {
+	case tenure.Granted:
+		if w := q.winner(q.rules.Granted(now), res.Lease); w != nil {
+			q.tenure = nil
+			c.mu.Unlock()
+			c.hold(w, at.tenure, at.timing, res, func(h *heldLock) {
+				q.holder, q.last = h, nil
+				q.advance()
+			})
+			return
+		}
+	case tenure.Unusable:
+		q.rules.Unusable(now)
+	case tenure.Refused:
+		q.refuseNested()
+		q.rules.Notified = c.listener.active
+		q.rules.Refused(now, at.began, res.Held)
+		if at.waits {
+			q.listenAfter(res.Held)
+		}
+	case tenure.Postponed:
+		q.rules.Postponed(now, call.RetryAfter(res.Err))
+	case tenure.Failed:
+		q.rules.Failed(now, call.RetryAfter(res.Err))
+	case tenure.Fatal:
+		q.refuse(res.Err, q.rules.FailedForGood()...)
+	}
+	q.advance()
+	c.mu.Unlock()
+}
+
+// newOwner gives the queue a new owner ID for its requests. It is called with Client.mu held.
+func (q *nameQueue) newOwner(claim queue.Claim) {
+	q.timing = q.client.cfg.timing(claim.TTL)
+	q.tenure = q.client.newTenure(q.name, "", claim, q.timing)
+}
+
+// lost tells the rules that this client has lost the name. It is called with Client.mu held.
+func (q *nameQueue) lost(h *heldLock) {
+	if q.holder == h {
+		q.last, q.holder = h.refusal(), nil
+		q.rules.Lost(time.Now())
+		q.advance()
+	}
+}
