@@ -105,7 +105,8 @@ func (all *composite) fail(err error) {
 	}
 }
 
-// grantsToFence returns the grants whose rows a fence in tx has to check.
+// grantsToFence returns the grants whose rows a fence in tx has to check. For a writer they include every slot, because
+// readers that hold a slot do not hold the row of the plain name.
 func (g *Guard) grantsToFence(tx any) []*Control {
 	if g.composite == nil || g.composite.fencedByOther(tx, g.control) {
 		return []*Control{g.control}

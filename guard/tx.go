@@ -183,7 +183,7 @@ func (g *Guard) fenceAndCommit(tx link.Tx, begun any) (mayHaveCommitted bool, er
 var errNotSent = errors.New("the commit was not sent")
 
 // commit commits the transaction. If the guard's context is canceled meanwhile, the commit continues for up to
-// maxCommit.
+// maxCommit, because interrupting it would leave its outcome unknown.
 func (g *Guard) commit(tx link.Tx) (mayHaveCommitted bool, err error) {
 	limited, cancel := context.WithCancel(context.WithoutCancel(g.Context()))
 	defer cancel()

@@ -25,8 +25,8 @@ const healthTimeout = 2 * time.Second
 // Health checks that the database is reachable, and reports the state of the client. It returns within two seconds, or
 // earlier if ctx is canceled. Package mutex/health serves the result over HTTP.
 //
-// The check releases a lock that does not exist. That takes the same path as a real call, but changes nothing. It
-// bypasses the circuit breaker, so it notices immediately when an outage is over.
+// The check releases a lock that does not exist. That takes the same path as a real call, but changes nothing and needs
+// no extra permission. It bypasses the circuit breaker, so it notices immediately when an outage is over.
 func (c *Client) Health(ctx context.Context) Health {
 	h := Health{Store: c.probeStore(ctx)}
 	if c.breaker != nil {

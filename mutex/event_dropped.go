@@ -8,7 +8,8 @@ import (
 )
 
 // dropWatch detects a guard that has been garbage collected without an Unlock, so that the client can log where the
-// lock was acquired. The lock stays held, because the work may still be running.
+// lock was acquired. The lock stays held, because the work may still be running: a service may lock once at startup,
+// and never use its guard again.
 type dropWatch struct {
 	stack   [6]uintptr // the stack of the Lock call, deep enough to reach the application's frame
 	dropped atomic.Bool

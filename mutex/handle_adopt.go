@@ -50,6 +50,12 @@ func (c *Client) Borrow(ctx context.Context, h Handle, opts ...Option) (g *Guard
 }
 
 // adoption is one call of Adopt or Borrow.
+//
+// Adopt followed by Detach could not replace Borrow. It gives a new handle, which a CI step cannot pass back to its
+// cleanup step, and a step that crashed in between would free the lock.
+//
+// A failed Adopt frees the lock instead of giving it back, because another call may already have been told that the
+// handle is lost.
 type adoption struct {
 	handleCall
 	borrows bool

@@ -135,6 +135,9 @@ func (k *handleCall) renew(ctx context.Context, owner string) (store.Lease, erro
 }
 
 // takeOver asks the store once to hand off the row of predecessor to t. The name is never free in between.
+//
+// The handoff has no condition on a borrower's expiry, which the caller has to prove first. Custom stores would ignore
+// a new field of Claim, and would take the lock from a live borrower.
 func (k *handleCall) takeOver(ctx context.Context, t *tenure.Tenure, predecessor string) (res tenure.Result) {
 	_, _ = k.send(func(timeout time.Duration) (store.Lease, error) {
 		res = t.TakeOver(ctx, timeout, predecessor)

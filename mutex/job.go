@@ -70,6 +70,9 @@ func checkOnce(o *options) {
 
 // beginJob acquires the lock of a job. In addition to what [Client.wait] does, it retries while the store is
 // unavailable, and starts the run's record.
+//
+// A scheduled run does not wait for a holder, because it would then run the job a second time. Its minimum hold is not
+// simply a long TTL, which would block the next tick after a crash.
 func (c *Client) beginJob(ctx context.Context, name string, set *Set, o options, t timing) (r result) {
 	o.record = &runRecord{}
 	attempt := func(ctx context.Context) error {
@@ -103,7 +106,8 @@ var errOwnRow = &UnavailableError{Op: "release", Err: errors.New("an earlier att
 //
 // But if the attempt is slow, a read may rule that out. Any run that began before this call would still have its row. If
 // the read finds no such row, every other run of this tick began later, and keeps the name for at least one hold from
-// the start of this call. The attempt may then take that long.
+// the start of this call. The attempt may then take that long. A missing history record would be no such proof, because
+// its write may have failed.
 func (c *Client) limitFirstAttempt(ctx context.Context, name string, set *Set, hold time.Duration) (context.Context, context.CancelFunc) {
 	limit, extended := jobs.FirstWait(hold), 2*jobs.StoreWait(hold)
 	if set != nil || extended <= limit {

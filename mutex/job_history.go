@@ -195,6 +195,8 @@ func (r *runRecord) outcome(h *heldLock, s guard.State, ending *jobs.Ending) (ru
 
 // awaitStored is the last step of Unlock. It waits until the outcome is stored, because a process may exit or be frozen
 // as soon as the call returns, as on a serverless platform. The lock is released by then, so nobody else waits for this.
+//
+// A failed write does not fail the job. The work is done by then, and an error could make the caller repeat it.
 func (r *runRecord) awaitStored(ctx context.Context) {
 	r.mu.Lock()
 	settled, deadline := r.settled, r.deadline

@@ -30,6 +30,8 @@ const maxAll = 1000
 // the wait for the rest. If the database compares names case-insensitively, two spellings of the same name fail with
 // [ErrNested].
 func (c *Client) LockAll(ctx context.Context, names []string, opts ...Option) (Guards, error) {
+	// Acquiring all names at once would gain nothing. To avoid starving, the call would have to reserve them, which
+	// excludes others for just as long.
 	// Sort case-insensitively first, because the database may ignore case. Otherwise one call could lock "B" before "a"
 	// while another locks "A" before "b", and the two would deadlock.
 	names = slices.Compact(slices.SortedFunc(slices.Values(names), func(a, b string) int {

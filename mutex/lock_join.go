@@ -27,6 +27,9 @@ var errJoinSet = fmt.Errorf("%w WithJoin: only a single name can be joined, not 
 
 // joinCarried joins the named lock if ctx or the context from WithParent carries it. Otherwise it returns the zero
 // result.
+//
+// Joining needs an option because contexts are also passed to goroutines, which would otherwise all run under the same
+// lock at once.
 func (c *Client) joinCarried(ctx context.Context, name string, set *Set, o options) result {
 	if set != nil {
 		return result{err: errJoinSet}

@@ -44,6 +44,8 @@ func endsWithGuard(ctx context.Context) bool {
 // parentOf returns the context that ctx embeds, or nil if there is none. Package context has no function for this, but
 // its cancelable contexts and value contexts embed their parents, as most custom contexts do. Without the parent,
 // WithTimeout(WithoutCancel(ctx)) could not be distinguished from WithTimeout(ctx).
+//
+// Treating both alike would either reject background work, or let a holder wait for itself.
 func parentOf(ctx context.Context) context.Context {
 	v := reflect.Indirect(reflect.ValueOf(ctx))
 	if v.Kind() != reflect.Struct {

@@ -36,6 +36,7 @@ The exit code is 0 if locks work, and 78 if there is a problem.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.doctor(cmd.Context(), asJSON, readOnly) },
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per line")
+	// Writing is the default, because the exit code promises that locks work, and only a write proves that.
 	cmd.Flags().BoolVar(&readOnly, "read-only", false, "skip the checks that write scratch rows")
 	return cmd
 }

@@ -212,6 +212,9 @@ func (c *Clock) compare() {
 
 // Timestamp is an Instant that users can pass around, but cannot construct or change. It remembers the clock that read
 // it, so that all times that are counted from it use the same clock.
+//
+// A time.Time could extend a trust window: it does not count a suspend, it can lose its monotonic reading, and it could
+// come from the server.
 type Timestamp struct {
 	at    Instant
 	clock *Clock // nil means the machine's clock

@@ -11,6 +11,10 @@
 //
 // The hash has two purposes. Owners appear in errors, logs and listings, but nobody can compute a handle from an owner.
 // And a handle that somebody has made up or edited has another ID, so it matches no row at all.
+//
+// The guard's own owner ID could not serve as the handle. A renewal in flight during Detach could then shorten the row,
+// and anybody who read an owner in an error could release a lock under running work. A borrowed lock is one row for a
+// similar reason: with a second row, a delayed release of the handle could free the name under the borrower.
 package handle
 
 import (
@@ -35,6 +39,10 @@ const (
 )
 
 // Handle is a decoded handle.
+//
+// The duration is part of the handle, and not an argument of Extend, so that all extensions are the same. A store
+// shortens a row that has more than twice the requested TTL left, so a delayed extension by a minute could undo a later
+// one by an hour.
 type Handle struct {
 	Name     string
 	Duration time.Duration // how long the lock lasts after it was detached, extended or given back

@@ -23,6 +23,8 @@ import (
 // The end of a run normally overwrites its beginning. But if a write of the beginning had an unknown outcome, it may
 // still be applied later, and would then overwrite the end. In that case the end is written to a second row, which
 // readers prefer.
+//
+// A record states which slot its run had, because the name alone cannot tell a slot from a job such as "import (2025)".
 type record struct {
 	Outcome Outcome   `json:"outcome"`
 	Name    string    `json:"name"`

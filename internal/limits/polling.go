@@ -20,7 +20,8 @@ const (
 )
 
 // A standby may wait for months, and some servers count its requests. So after a while it switches to
-// slow polling, and gets a next-waiter row that lasts until its next poll.
+// slow polling, and gets a next-waiter row that lasts until its next poll. Without that row, a holder that locks again
+// immediately would always win.
 const (
 	SlowAfter = time.Minute     // how long a wait and a hold must both last before slow polling begins
 	SlowPause = 4 * time.Second // the pause between two slow polls

@@ -192,6 +192,10 @@ func (q *Queue[R, A]) admit(arrived *entry[R, A]) {
 // hasRoom reports whether another statement should start beside those in flight. It must be at least half as large as
 // the newest one, and as the latest that has returned, because a statement costs as much as many requests, and small
 // statements would take the server's time away from large ones.
+//
+// On PostgreSQL, a statement costs as much as 30 to 40 more rows in it. The callers of one batch come back one by one,
+// so the first two would otherwise take both slots with one row each. Allowing only one statement in flight would save
+// more CPU time, but would lower the throughput.
 func (q *Queue[R, A]) hasRoom() bool {
 	if len(q.senders) == 0 {
 		return true

@@ -92,6 +92,8 @@ func isLocked(h http.Handler) bool {
 var emptyPart = regexp.MustCompile(`[/:]$|[^:]//`)
 
 func (h locked) serve(w http.ResponseWriter, r *http.Request) {
+	// The name is used as it is, even if a router such as chi has left it percent-encoded. Decoding it would rename the
+	// locks of existing services, so old and new instances would not exclude each other during a deploy.
 	name := h.name(r)
 	if emptyPart.MatchString(name) {
 		h.warned.Do(func() {

@@ -14,6 +14,9 @@ import (
 
 // response is the ResponseWriter that the handler gets. It checks the lock when the response begins, and tracks how
 // much of the response has been written.
+//
+// The library felixge/httpsnoop cannot replace it, because it provides Flush only if the outer writer has that method.
+// Otherwise [http.ResponseController] would unwrap the writer, and begin the response without checking the lock.
 type response struct {
 	http.ResponseWriter
 	request *http.Request

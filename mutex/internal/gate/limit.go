@@ -40,7 +40,8 @@ const (
 	plausible = 4 * Slack
 
 	// Without better knowledge, a store is assumed to complete slowRate calls per second. One that completes more than
-	// fastRate keeps its baseline for as long as its latency stays nearly normal.
+	// fastRate keeps its baseline for as long as its latency stays nearly normal. That is about 500 locks per second if a
+	// release takes as long as a grant, and up to 1,000 if releases are much quicker.
 	slowRate, fastRate = 100, 1000
 )
 
@@ -51,10 +52,11 @@ const (
 // slow network, which needs more calls. So the limit assumes a slow network, and doubles for as long as that changes the
 // throughput. When the throughput stays the same, the store is at its capacity and the extra latency is a queue. Only
 // then does the limit fall, until the queue is short or the throughput drops. It takes one such step after each round
-// of responses (see [limit.conclude]).
+// of responses (see [limit.conclude]). Assuming a queue first would reject callers while the server is idle.
 //
 // What counts as a short queue depends on the baseline, the latency without any queue. A quicker round lowers the
-// baseline at once. Only a new measurement raises it (see [limit.measure]).
+// baseline at once. Only a new measurement raises it (see [limit.measure]). If it could only fall, a store that has
+// moved further away would look congested until the process restarts.
 type limit struct {
 	rate     float64       // the throughput in calls per second, as of its last significant change
 	aim      time.Duration // the target latency that the last round chose; [limit.target] keeps it within bounds
@@ -184,6 +186,7 @@ func (l *limit) endRound(now time.Time) {
 	// A store that does not respond has no throughput to measure. The next round begins with its first response.
 	if l.silent(now) {
 		// A flood looks just like an outage, and the old limit would repeat it as soon as the store has recovered.
+		// After an outage, the lower limit costs only a round trip or two.
 		if !l.round.stalled && slowest.count > l.callsIn(Slack) {
 			l.rate /= 2
 		}
@@ -199,6 +202,9 @@ func (l *limit) endRound(now time.Time) {
 // For example, take a store with a baseline of 10 ms whose latency rises to 300 ms. If its throughput has changed too, the
 // next round aims for 700 ms, which allows twice the calls. If that round shows the same throughput, the extra calls have
 // only queued. The target then falls to 490 ms, to 343 ms, and so on down to 120 ms.
+//
+// A low throughput is believed even under a light load. A minimum would help one client whose calls are occasionally
+// slow, but many clients that each kept that minimum would flood a shared store for good.
 func (l *limit) conclude(now time.Time, rate float64, took time.Duration) {
 	if l.baseline = min(l.baseline, took); took > l.normal() {
 		l.congested = now

@@ -42,7 +42,8 @@ type Limiter struct {
 	overtaken int
 
 	// prompt is set if the latest request was granted within the normal latency. The cleanups in flight are then no queue
-	// either, and do not count. Otherwise they do, because after a flood they keep the store busy for seconds.
+	// either, and do not count. Otherwise they do, because after a flood they keep the store busy for seconds. If they
+	// always counted, cleanups that wait for locked rows would keep out all callers.
 	prompt bool
 
 	limit    limit

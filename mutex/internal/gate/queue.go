@@ -13,6 +13,9 @@ import (
 // burst or a stall then delays callers, but fails none. Once the queue cannot serve everybody, the same order would give
 // each caller its lock just before its deadline, too late for the work. An overloaded queue therefore keeps itself
 // short: it sets old entries aside, and rejects new callers while it is full.
+//
+// Serving the newest entry first would serve just as many callers, but would starve those that lock in a loop with a
+// long deadline.
 type queue struct {
 	entries list.List // of *entry, in order of arrival
 	aside   list.List // of *entry that were set aside, in the same order

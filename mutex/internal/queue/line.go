@@ -14,6 +14,8 @@ import (
 //
 // All names of a large set share one line, so the cost of waiting does not depend on the number of names. In a small
 // set each name has its own line, because several names may be released at once, and each needs a process that is next.
+//
+// A single line is less fair, because names that become free together go back to their last holders.
 type line struct {
 	poll
 	entered bool // the process has found no free name

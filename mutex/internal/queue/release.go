@@ -23,6 +23,9 @@ const maxHandoffs = 12
 // Successor decides, before this process releases the name, whether to hand it off to a new owner ID instead. If so, it
 // returns the claim and the waiting time to send. The new ID then counts as sent, so after Released, Next either sends
 // a request with it or cleans it up.
+//
+// A handoff stays within the process, because the next waiter in another process may have given up. The store only
+// compares waiting times: if it let every holder reacquire its lock ahead of the line, the order would be random.
 func (q *Queue) Successor(now time.Time) (claim Claim, waited time.Duration, ok bool) {
 	if q.count() == 0 || !q.NextWaiters || q.took > maxWindow { // a slow store needs all the time of an Unlock for the release
 		return Claim{}, 0, false
