@@ -157,6 +157,25 @@ func TestSilentConnections(t *testing.T) {
 	}
 }
 
+func TestStatementsOnDeadConnectionsDoNotBlockOtherNames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sim := server(t)
+		locks := client(t, warm(t, sim), mutex.Config{})
+		noWork := func(context.Context) error { return nil }
+		defer drop(sim).Off()
+		var callers sync.WaitGroup
+		for _, name := range []string{"first", "second"} { // two statements may be in flight
+			callers.Go(func() { assert.NoError(t, locks.Do(t.Context(), name, noWork)) })
+			synctest.Wait()
+		}
+		time.Sleep(time.Second)
+
+		assert.NoError(t, locks.Do(t.Context(), "third", noWork, mutex.WithWait(time.Second)))
+		callers.Wait()
+		time.Sleep(time.Minute) // until the driver has given up the dead connections
+	})
+}
+
 // drop makes all connections silent that are open now.
 func drop(sim *mssqlsim.Server) *tds.Switch {
 	newest := tds.ConnID(sim.Wire.Stats().Accepted)
