@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/aaravsoft/leasehold/internal/secret"
-	"github.com/aaravsoft/leasehold/internal/startup"
+	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/internal/stores"
 	"github.com/aaravsoft/leasehold/mutex"
 )
@@ -70,10 +70,10 @@ func open(ctx context.Context, address string, cfg Config) (*mutex.Client, error
 		return nil, err
 	}
 	if logger := cfg.Mutex.Logger; logger != nil {
-		ctx = startup.WithNotice(ctx, func(err error) { logger.Warn("waiting for the database", "error", err) })
+		ctx = servererr.WithStartupNotice(ctx, func(err error) { logger.Warn("waiting for the database", "error", err) })
 	}
 	var st stores.Store
-	err := startup.Retry(ctx, func(context.Context) (err error) { // another program may have locked an SQLite file
+	err := servererr.AwaitStartup(ctx, func(context.Context) (err error) { // another program may have locked an SQLite file
 		st, err = stores.Open(address, settings)
 		return err
 	})

@@ -4,6 +4,8 @@
 //
 // The page has no authentication. It shows lock names, host names, notes and the error messages of jobs, so mount it
 // behind your own login.
+//
+// The page is rendered on the server, so it needs neither an API nor a build step.
 package dashboard
 
 import (

@@ -28,47 +28,47 @@ type Decision struct {
 
 // Decide works out the result of an Acquire, including the rules for fair waiting and for handoffs. It is for stores
 // that can read and write in one transaction. Such a store reads the row under the claim's name and the next-waiter row
-// under [Claim.Place], passes them to Decide as row and place, and writes what the Decision says.
+// under [Claim.Place], passes them to Decide as row and nextWaiter, and writes what the Decision says.
 //
 // A row that does not exist is passed as the zero Lease, and a row is live if its Left is positive. now is the time on
 // the store's clock.
-func Decide(c Claim, now time.Time, row, place Lease) Decision {
+func Decide(c Claim, now time.Time, row, nextWaiter Lease) Decision {
 	since := now.Add(-max(c.Waited, 0)) // when the claimant began to wait
-	if place.Left > limits.LongestPlace {
-		place.Left = 0 // the clock was set back, so the row's owner may have stopped waiting long ago
+	if nextWaiter.Left > limits.LongestPlace {
+		nextWaiter.Left = 0 // the clock was set back, so the row's owner may have stopped waiting long ago
 	}
-	reserved := place.Left > 0 && place.Owner != c.Owner && !place.Acquired.After(since)
+	reserved := nextWaiter.Left > 0 && nextWaiter.Owner != c.Owner && !nextWaiter.Acquired.After(since)
 	switch {
 	case c.Predecessor != "":
-		if row.Left <= 0 || row.Owner != c.Predecessor || reserved || place.Left > 0 && place.Owner == c.Predecessor {
+		if row.Left <= 0 || row.Owner != c.Predecessor || reserved || nextWaiter.Left > 0 && nextWaiter.Owner == c.Predecessor {
 			return Decision{Refusal: &HeldError{Lease: Lease{Name: c.Name}}}
 		}
-		place = Lease{} // a handoff leaves the next-waiter row as it is
+		nextWaiter = Lease{} // a handoff leaves the next-waiter row as it is
 	case row.Left > 0 && row.Owner == c.Owner:
 		left := Extend(row.Left, c.TTL)
-		return granted(c, place, Lease{Acquired: row.Acquired, Renewed: now, Expires: now.Add(left), Left: left})
+		return granted(c, nextWaiter, Lease{Acquired: row.Acquired, Renewed: now, Expires: now.Add(left), Left: left})
 	case row.Left > 0:
-		if place.Owner == row.Owner {
-			place.Left = 0 // the holder's grant left this row behind, and the holder is no longer waiting
+		if nextWaiter.Owner == row.Owner {
+			nextWaiter.Left = 0 // the holder's grant left this row behind, and the holder is no longer waiting
 		}
-		return refused(c, now, since, place, &HeldError{Lease: row})
+		return refused(c, now, since, nextWaiter, &HeldError{Lease: row})
 	case reserved:
-		next := place
-		next.Name, next.Metadata, next.Renewed = c.Name, "", place.Acquired
-		return refused(c, now, since, place, &HeldError{Lease: next, Reserved: true})
+		next := nextWaiter
+		next.Name, next.Metadata, next.Renewed = c.Name, "", nextWaiter.Acquired
+		return refused(c, now, since, nextWaiter, &HeldError{Lease: next, Reserved: true})
 	}
-	return granted(c, place, Lease{Acquired: now, Renewed: now, Expires: now.Add(c.TTL), Left: c.TTL})
+	return granted(c, nextWaiter, Lease{Acquired: now, Renewed: now, Expires: now.Add(c.TTL), Left: c.TTL})
 }
 
 // granted returns a grant with the times in row. If the next-waiter row is the claim's own, the grant deletes it.
-func granted(c Claim, place, row Lease) Decision {
+func granted(c Claim, nextWaiter, row Lease) Decision {
 	row.Name, row.Owner, row.Metadata = c.Name, c.Owner, c.Metadata
-	return Decision{Row: row, DropPlace: place.Owner == c.Owner}
+	return Decision{Row: row, DropPlace: nextWaiter.Owner == c.Owner}
 }
 
 // refused completes a refusal. If the claim waits, it also decides whether the claim is next and when it should ask
 // again.
-func refused(c Claim, now, since time.Time, place Lease, why *HeldError) Decision {
+func refused(c Claim, now, since time.Time, nextWaiter Lease, why *HeldError) Decision {
 	if !c.Waits {
 		return Decision{Refusal: why}
 	}
@@ -76,22 +76,22 @@ func refused(c Claim, now, since time.Time, place Lease, why *HeldError) Decisio
 		why.Again = min(why.Lease.Left, limits.LongestPause)
 		return Decision{Refusal: why}
 	}
-	own := place.Left > 0 && place.Owner == c.Owner
+	own := nextWaiter.Left > 0 && nextWaiter.Owner == c.Owner
 	pollsSlowly := !why.Reserved && limits.PollsSlowly(c.Waited, now.Sub(why.Lease.Acquired))
-	why.Next = own || place.Left == 0 || since.Before(place.Acquired)
+	why.Next = own || nextWaiter.Left == 0 || since.Before(nextWaiter.Acquired)
 	switch {
-	case own && place.Left >= PlaceRenew && !pollsSlowly:
+	case own && nextWaiter.Left >= PlaceRenew && !pollsSlowly:
 		return Decision{Refusal: why}
 	case why.Next:
-		place.Name, place.Owner, place.Acquired, place.Left = c.Place(), c.Owner, since, PlaceTTL
-		if place.Renewed.IsZero() {
-			place.Renewed = now
+		nextWaiter.Name, nextWaiter.Owner, nextWaiter.Acquired, nextWaiter.Left = c.Place(), c.Owner, since, PlaceTTL
+		if nextWaiter.Renewed.IsZero() {
+			nextWaiter.Renewed = now
 		}
 		if pollsSlowly {
-			why.Again, place.Left = limits.SlowPause, limits.LongestPlace
+			why.Again, nextWaiter.Left = limits.SlowPause, limits.LongestPlace
 		}
 	default:
-		// Another claim is next. place.Renewed is the latest time at which a refused claim was told to ask again, and
+		// Another claim is next. nextWaiter.Renewed is the latest time at which a refused claim was told to ask again, and
 		// this claim gets a later time, so that the waiters take turns.
 		pause := limits.ShortestPause
 		if pollsSlowly {
@@ -99,11 +99,11 @@ func refused(c Claim, now, since time.Time, place Lease, why *HeldError) Decisio
 		} else if !why.Reserved {
 			pause = limits.Pause(now.Sub(why.Lease.Acquired))
 		}
-		why.Again = min(max(pause, place.Renewed.Add(limits.Step(pause)).Sub(now)), limits.LongestWait)
-		place.Renewed = now.Add(why.Again)
+		why.Again = min(max(pause, nextWaiter.Renewed.Add(limits.Step(pause)).Sub(now)), limits.LongestWait)
+		nextWaiter.Renewed = now.Add(why.Again)
 	}
-	place.Expires = now.Add(place.Left)
-	return Decision{Refusal: why, Place: &place}
+	nextWaiter.Expires = now.Add(nextWaiter.Left)
+	return Decision{Refusal: why, Place: &nextWaiter}
 }
 
 // Extend implements the never-shorten rule. It returns how long a live row lasts from now on, given the time that it
@@ -139,26 +139,26 @@ const (
 	PlaceRenew = 500 * time.Millisecond
 )
 
-const placePrefix = "leasehold/next/"
+const nextWaiterPrefix = "leasehold/next/"
 
 // Place returns the name of the next-waiter row of a name. That row can be released, but it cannot be acquired.
 func Place(name string) string {
-	if place := placePrefix + name; utf16Units(place) <= maxName {
-		return place
+	if nextWaiter := nextWaiterPrefix + name; utf16Units(nextWaiter) <= maxName {
+		return nextWaiter
 	}
 	sum := sha256.Sum256([]byte(name))
-	return placePrefix + nonceText.EncodeToString(sum[:])
+	return nextWaiterPrefix + nonceText.EncodeToString(sum[:])
 }
 
 // IsPlace reports whether name is that of a next-waiter row rather than a lease. It ignores case, as many collations
 // do.
 func IsPlace(name string) bool {
-	return len(name) >= len(placePrefix) && strings.EqualFold(name[:len(placePrefix)], placePrefix) && !isRecord(name)
+	return len(name) >= len(nextWaiterPrefix) && strings.EqualFold(name[:len(nextWaiterPrefix)], nextWaiterPrefix) && !isRecord(name)
 }
 
 func validateUnreserved(name string) error {
 	if IsPlace(name) || isRecord(name) {
-		return fmt.Errorf("%w name %q: names that begin with %q are reserved", ErrInvalid, clip(name), placePrefix)
+		return fmt.Errorf("%w name %q: names that begin with %q are reserved", ErrInvalid, clip(name), nextWaiterPrefix)
 	}
 	return nil
 }

@@ -15,20 +15,20 @@ const (
 	mine, other = "me/1", "other/1"
 	ttl         = 30 * time.Second
 
-	slowPoll, longestPlace = 4 * time.Second, 4400 * time.Millisecond
+	slowPoll, longestNextWaiter = 4 * time.Second, 4400 * time.Millisecond
 )
 
 var now = time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 
 // situation is the input of Decide.
 type situation struct {
-	claim      store.Claim
-	row, place store.Lease
+	claim           store.Claim
+	row, nextWaiter store.Lease
 }
 
 func (s situation) String() string {
-	return fmt.Sprintf("waits %v, has waited %v; row of %q, %v left; place of %q, %v left, since %v, asked again in %v", s.claim.Waits,
-		s.claim.Waited, s.row.Owner, s.row.Left, s.place.Owner, s.place.Left, now.Sub(s.place.Acquired), s.place.Renewed.Sub(now))
+	return fmt.Sprintf("waits %v, has waited %v; row of %q, %v left; next-waiter row of %q, %v left, since %v, asked again in %v", s.claim.Waits,
+		s.claim.Waited, s.row.Owner, s.row.Left, s.nextWaiter.Owner, s.nextWaiter.Left, now.Sub(s.nextWaiter.Acquired), s.nextWaiter.Renewed.Sub(now))
 }
 
 // situations returns all combinations of inputs that matter.
@@ -49,12 +49,12 @@ func situations() (all []situation) {
 			}
 		}
 	}
-	places := []store.Lease{{}}
+	nextWaiters := []store.Lease{{}}
 	for _, owner := range []string{mine, other} {
-		for _, left := range []time.Duration{0, 1, store.PlaceRenew - 1, store.PlaceRenew, store.PlaceTTL, longestPlace, longestPlace + 1, time.Hour} {
+		for _, left := range []time.Duration{0, 1, store.PlaceRenew - 1, store.PlaceRenew, store.PlaceTTL, longestNextWaiter, longestNextWaiter + 1, time.Hour} {
 			for _, waited := range []time.Duration{-time.Hour, 0, 5*time.Second - 1, 5 * time.Second, time.Hour} {
 				for _, again := range []time.Duration{-time.Hour, 0, 2 * time.Second, time.Hour} {
-					places = append(places, row(store.Place("job"), owner, waited, again, left))
+					nextWaiters = append(nextWaiters, row(store.Place("job"), owner, waited, again, left))
 				}
 			}
 		}
@@ -63,7 +63,7 @@ func situations() (all []situation) {
 		for _, waited := range []time.Duration{-time.Second, 0, 5 * time.Second, time.Minute} {
 			c := store.Claim{Name: "job", Owner: mine, TTL: ttl, Metadata: "note", Waits: waits, Waited: waited}
 			for _, r := range rows {
-				for _, p := range places {
+				for _, p := range nextWaiters {
 					all = append(all, situation{c, r, p})
 				}
 			}
@@ -76,8 +76,8 @@ func situations() (all []situation) {
 func TestDecide(t *testing.T) {
 	grants, reserved, nexts, again := 0, 0, 0, 0
 	for _, s := range situations() {
-		c, row, place := s.claim, s.row, s.place
-		d := store.Decide(c, now, row, place)
+		c, row, nextWaiter := s.claim, s.row, s.nextWaiter
+		d := store.Decide(c, now, row, nextWaiter)
 		check := func(ok bool, rule string) {
 			if !ok {
 				t.Helper()
@@ -86,10 +86,10 @@ func TestDecide(t *testing.T) {
 		}
 		live, own := row.Left > 0, row.Owner == mine
 		waited := max(c.Waited, 0)
-		older := !place.Acquired.After(now.Add(-waited))
-		placed := place.Left > 0 && place.Left <= longestPlace // otherwise the clock was set back
-		placed = placed && (!live || place.Owner != row.Owner) // otherwise the holder has left it behind
-		barred := !live && placed && place.Owner == other && older
+		older := !nextWaiter.Acquired.After(now.Add(-waited))
+		hasNext := nextWaiter.Left > 0 && nextWaiter.Left <= longestNextWaiter // otherwise the clock was set back
+		hasNext = hasNext && (!live || nextWaiter.Owner != row.Owner)          // otherwise the holder has left it behind
+		barred := !live && hasNext && nextWaiter.Owner == other && older
 
 		check((d.Refusal == nil) == (live && own || !live && !barred), "atomic-grant and next-waiter-first rules: which claims are granted")
 		if d.Refusal == nil {
@@ -104,7 +104,7 @@ func TestDecide(t *testing.T) {
 			default:
 				check(d.Row.Acquired.Equal(row.Acquired) && d.Row.Left == ttl, "never-shorten rule: the row is extended")
 			}
-			check(d.DropPlace == (place.Owner == mine) && d.Place == nil, "longest-waiter-is-next rule: a grant deletes the claim's own next-waiter row, no other")
+			check(d.DropPlace == (nextWaiter.Owner == mine) && d.Place == nil, "longest-waiter-is-next rule: a grant deletes the claim's own next-waiter row, no other")
 			continue
 		}
 
@@ -113,7 +113,7 @@ func TestDecide(t *testing.T) {
 		check(r.Reserved == !live, "the refusal is Reserved if and only if the name is free")
 		if r.Reserved {
 			reserved++
-			check(r.Lease.Name == "job" && r.Lease.Owner == other && r.Lease.Acquired.Equal(place.Acquired) && r.Lease.Left == place.Left,
+			check(r.Lease.Name == "job" && r.Lease.Owner == other && r.Lease.Acquired.Equal(nextWaiter.Acquired) && r.Lease.Left == nextWaiter.Left,
 				"a reserved name: who is next, and since when it has waited")
 		} else {
 			check(r.Lease == row, "the refusal shows the holder")
@@ -122,7 +122,7 @@ func TestDecide(t *testing.T) {
 			check(!r.Next && r.Again == 0 && d.Place == nil, "a claim that does not wait has no next-waiter row")
 			continue
 		}
-		check(r.Next == (!placed || place.Owner == mine || !older), "longest-waiter-is-next rule: who is next")
+		check(r.Next == (!hasNext || nextWaiter.Owner == mine || !older), "longest-waiter-is-next rule: who is next")
 		pollsSlowly := live && waited >= time.Minute && now.Sub(row.Acquired) >= time.Minute
 		check(pollsSlowly || r.Next == (r.Again == 0), "paced-polling rule: next, or when to ask again")
 		check(!pollsSlowly || r.Again == slowPoll || !r.Next && r.Again > slowPoll, "paced-polling rule: a claim that polls slowly")
@@ -130,17 +130,17 @@ func TestDecide(t *testing.T) {
 			again++
 			check(r.Again >= 100*time.Millisecond && r.Again <= 15*time.Second, "paced-polling rule: a pause that a clock step cannot make long")
 			check(d.Place != nil && d.Place.Renewed.Equal(now.Add(r.Again)), "paced-polling rule: the next claim gets a later time")
-			check(r.Again == 15*time.Second || d.Place.Renewed.After(place.Renewed), "paced-polling rule: later than the claim before")
-			check(d.Place.Owner == other && d.Place.Left == place.Left && d.Place.Acquired.Equal(place.Acquired), "the next-waiter row stays as it was")
+			check(r.Again == 15*time.Second || d.Place.Renewed.After(nextWaiter.Renewed), "paced-polling rule: later than the claim before")
+			check(d.Place.Owner == other && d.Place.Left == nextWaiter.Left && d.Place.Acquired.Equal(nextWaiter.Acquired), "the next-waiter row stays as it was")
 			continue
 		}
 		nexts++
-		kept := placed && place.Owner == mine && place.Left >= store.PlaceRenew && !pollsSlowly
+		kept := hasNext && nextWaiter.Owner == mine && nextWaiter.Left >= store.PlaceRenew && !pollsSlowly
 		check(kept == (d.Place == nil), "longest-waiter-is-next rule: a next-waiter row is renewed when little is left of it")
 		if kept {
 			continue
 		}
-		lasts := map[bool]time.Duration{false: store.PlaceTTL, true: longestPlace}[pollsSlowly]
+		lasts := map[bool]time.Duration{false: store.PlaceTTL, true: longestNextWaiter}[pollsSlowly]
 		check(d.Place.Name == store.Place("job") && d.Place.Owner == mine && d.Place.Left == lasts, "longest-waiter-is-next rule: how long a next-waiter row lasts")
 		check(d.Place.Expires.Equal(now.Add(lasts)) && !d.Place.Renewed.IsZero(), "the next-waiter row has all its times")
 		check(d.Place.Acquired.Equal(now.Add(-waited)), "the next-waiter row says since when its owner has waited")
@@ -165,7 +165,7 @@ func TestPauses(t *testing.T) {
 		{50 * time.Millisecond, 100, 71},
 	} {
 		t.Run(fmt.Sprintf("%d after %v", tc.waiting, tc.held), func(t *testing.T) {
-			place := store.Lease{Owner: other, Acquired: now.Add(-time.Hour), Left: store.PlaceTTL}
+			nextWaiter := store.Lease{Owner: other, Acquired: now.Add(-time.Hour), Left: store.PlaceTTL}
 			due := make([]time.Time, tc.waiting)
 			for i := range due {
 				due[i] = now
@@ -178,8 +178,8 @@ func TestPauses(t *testing.T) {
 						continue
 					}
 					row := store.Lease{Owner: mine, Acquired: at.Add(-tc.held), Left: time.Minute}
-					d := store.Decide(store.Claim{Name: "job", Owner: fmt.Sprint(i), Waits: true}, at, row, place)
-					place, due[i] = *d.Place, at.Add(d.Refusal.Again)
+					d := store.Decide(store.Claim{Name: "job", Owner: fmt.Sprint(i), Waits: true}, at, row, nextWaiter)
+					nextWaiter, due[i] = *d.Place, at.Add(d.Refusal.Again)
 					asked++
 				}
 			}
@@ -190,11 +190,11 @@ func TestPauses(t *testing.T) {
 
 func TestPlace(t *testing.T) {
 	for _, name := range []string{"job", strings.Repeat("a", 185), strings.Repeat("a", 200), strings.Repeat("🔒", 100)} {
-		place := store.Place(name)
-		require.True(t, store.IsPlace(place))
-		require.NoError(t, store.Claim{Name: place, Owner: mine}.ValidateKey(), "it can be released")
-		require.ErrorIs(t, store.Claim{Name: place, Owner: mine, TTL: ttl}.Validate(), store.ErrInvalid, "it cannot be acquired")
-		require.NotEqual(t, place, store.Place(name[:len(name)-1]+"x"))
+		nextWaiter := store.Place(name)
+		require.True(t, store.IsPlace(nextWaiter))
+		require.NoError(t, store.Claim{Name: nextWaiter, Owner: mine}.ValidateKey(), "it can be released")
+		require.ErrorIs(t, store.Claim{Name: nextWaiter, Owner: mine, TTL: ttl}.Validate(), store.ErrInvalid, "it cannot be acquired")
+		require.NotEqual(t, nextWaiter, store.Place(name[:len(name)-1]+"x"))
 	}
 	require.True(t, store.IsPlace("Leasehold/Next/job"), "a collation may treat it as equal")
 	require.False(t, store.IsPlace("leasehold/nextjob"))

@@ -8,7 +8,7 @@ import "strings"
 // reject such names. A no-break space follows for two reasons. No lock's name begins with white space, so no
 // next-waiter row has this prefix. And the character sorts after ASCII, so most index scans for next-waiter rows end
 // before the records.
-const Records = placePrefix + "\u00a0run/"
+const Records = nextWaiterPrefix + "\u00a0run/"
 
 func isRecord(name string) bool { return strings.HasPrefix(name, Records) }
 

@@ -1,4 +1,6 @@
 // Package chart draws measurements as SVG pictures. The colors are readable on light and dark pages.
+//
+// A plotting library would add megabytes to the CLI.
 package chart
 
 import (

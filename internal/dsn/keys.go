@@ -9,6 +9,8 @@ import (
 
 // Postgres is the dialect of pgx. Its keys are those of pgconn/config.go, conn.go and pgxpool/pool.go. The driver passes
 // all others on to the server.
+//
+// It accepts no JDBC URLs, because ssl=true verifies the certificate in JDBC, but not in libpq.
 var Postgres = &Dialect{
 	Form:    "postgres://USER@HOST:PORT/DATABASE",
 	schemes: []string{"postgres", "postgresql"},
@@ -67,7 +69,7 @@ var SQLServer = &Dialect{
 	},
 }
 
-// MySQL is the dialect of package mysqldsn, for MySQL and MariaDB. Its keys are those of go-sql-driver/mysql, and those
+// MySQL is the dialect of MySQL and MariaDB. Its keys are those of go-sql-driver/mysql, and those
 // of the mysql client and of JDBC that select the server or the encryption.
 var MySQL = &Dialect{
 	Form:   "mysql://USER@HOST:PORT/DATABASE",

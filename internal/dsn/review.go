@@ -31,6 +31,8 @@ type Destination struct {
 // Review examines the parameters that the driver ignores. It returns an error if one of them contradicts the
 // destination, for example databaseName=orders when the driver connects to the default database. For the others it
 // returns warnings.
+//
+// A harmless parameter causes only a warning, because applications use the same string for their ORM.
 func (d *Dialect) Review(address string, params []Param, to Destination) (warnings Warnings, err error) {
 	for _, p := range params {
 		if d.libpq && p.Key == "options" {

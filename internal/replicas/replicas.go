@@ -24,6 +24,9 @@ import (
 )
 
 // Follower checks the replicas for one client.
+//
+// It checks each batch of renewals separately. With one check for the whole client, a slow check for a long lease could
+// make a short lease run out.
 type Follower struct {
 	clk      *clock.Clock
 	grants   *grantChecks

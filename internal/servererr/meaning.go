@@ -7,6 +7,8 @@
 // Some errors can be either. A read-only server may be in the middle of a failover, or the connection string may name a
 // replica. A [History] settles those cases by time: the error counts as an outage for the first five minutes, and as a
 // configuration error after that.
+//
+// [AwaitStartup] uses the classes to wait for a database that is still starting.
 package servererr
 
 import (

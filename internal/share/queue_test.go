@@ -92,7 +92,7 @@ func TestLoneCallerWaitsForNothing(t *testing.T) {
 	})
 }
 
-func TestWaitingCallersShareStatementsInOrder(t *testing.T) {
+func TestWaitingCallersAreBatchedInOrder(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		var names []string
 		for i := range store.MaxBatch + 3 {
@@ -105,7 +105,7 @@ func TestWaitingCallersShareStatementsInOrder(t *testing.T) {
 	})
 }
 
-func TestEqualKeysNeverShareAStatement(t *testing.T) {
+func TestEqualKeysAreNeverBatched(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		for _, name := range []string{"first", "a", "A", "b", "b", "c"} {
 			r.call(t.Context(), name)

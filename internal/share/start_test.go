@@ -46,7 +46,7 @@ func TestWaitingRecordsNeedNoGoroutine(t *testing.T) {
 	})
 }
 
-func TestRecordsAndBlockedCallersShareStatements(t *testing.T) {
+func TestRecordsAndBlockedCallersAreBatched(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		first, a, b := r.start(t.Context(), "first"), r.call(t.Context(), "a"), r.start(t.Context(), "b")
 		r.expect("first") <- nil

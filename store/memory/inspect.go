@@ -92,3 +92,18 @@ func (s *Store) breakRow(ctx context.Context, c store.Claim) (store.Lease, error
 	s.put(row)
 	return withLeft(row, now), nil
 }
+
+// Survey implements [store.Surveyor].
+func (s *Store) Survey(ctx context.Context, names []string) (store.Survey, error) {
+	if err := store.ValidateSurvey(names); err != nil {
+		return store.Survey{}, err
+	}
+	if err := checkContext(ctx, "survey"); err != nil {
+		return store.Survey{}, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	now := s.now()
+	return inspect.Survey(names, func(name string) store.Lease { return withLeft(s.rows[name], now) }), nil
+}

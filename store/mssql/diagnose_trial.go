@@ -46,7 +46,7 @@ func (s *Store) forTrial(o operations) *Store {
 func (o operations) alwaysBatched() operations {
 	ofHints := func(err error) bool { return all(err).has(hints) }
 	return operations{
-		grants: o.grants.AlwaysBatched(ofHints), turns: o.turns.AlwaysBatched(ofHints), passes: o.passes.AlwaysBatched(ofHints),
+		grants: o.grants.AlwaysBatched(ofHints), turns: o.turns.AlwaysBatched(ofHints), handoffs: o.handoffs.AlwaysBatched(ofHints),
 		nexts: o.nexts.AlwaysBatched(ofHints), laters: o.laters.AlwaysBatched(ofHints),
 		releases: o.releases.AlwaysBatched(ofHints), finishes: o.finishes.AlwaysBatched(ofHints),
 	}
@@ -54,12 +54,12 @@ func (o operations) alwaysBatched() operations {
 
 func tryNextWaiter(ctx context.Context, scratch *trial.Scratch) error {
 	s, next := scratch.Store.(*Store), scratch.Claim()
-	row, err := s.nexts.Do(ctx, standing{place: next.Place(), owner: next.Owner, at: time.Now(), lasts: next.TTL})
+	row, err := s.nexts.Do(ctx, lineUpdate{nextWaiter: next.Place(), owner: next.Owner, at: time.Now(), lasts: next.TTL})
 	if err != nil {
 		return err
 	}
 	scratch.Wrote(next.Place(), next.Owner)
-	later, err := s.laters.Do(ctx, standing{place: next.Place(), owner: scratch.Claim().Owner, at: row.now.Add(time.Second)})
+	later, err := s.laters.Do(ctx, lineUpdate{nextWaiter: next.Place(), owner: scratch.Claim().Owner, at: row.now.Add(time.Second)})
 	if err == nil && (later.lease.Owner != next.Owner || !later.lease.Renewed.After(row.lease.Renewed)) {
 		return errors.New("the next-waiter row does not show its owner and the next poll")
 	}

@@ -80,8 +80,8 @@ const Slots = share.Slots
 
 // Send sends statements in a batch like those of an Acquire, and returns the number that they select.
 func Send(ctx context.Context, s *Store, statements string) (n int, _ error) {
-	batch := s.table.text(head + statements)
-	err := s.pool.Query(ctx, sqlpool.Call{Op: "test", Frequent: true, SQL: batch.within(0), Args: []any{int64(0)}},
+	script := s.table.text(head + statements)
+	err := s.pool.Query(ctx, sqlpool.Call{Op: "test", Frequent: true, SQL: script.within(0), Args: []any{int64(0)}},
 		func() {}, func(rows *sql.Rows) error { return rows.Scan(&n) })
 	return n, err
 }

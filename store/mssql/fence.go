@@ -108,6 +108,8 @@ func refusedCommit(err error) bool { return all(err).has(dialect.SQLServerRefusa
 
 // errSnapshot refuses SNAPSHOT isolation. The fence updates the lease row, and under SNAPSHOT that fails with an update
 // conflict whenever the lease was renewed during the transaction.
+//
+// If the level were allowed, such a fence would pass in tests and fail under load.
 var errSnapshot = fmt.Errorf("%w transaction: under SNAPSHOT isolation the fence fails after each renewal of the lease: "+
 	"use READ COMMITTED (Babelfish runs REPEATABLE READ as SNAPSHOT)", store.ErrInvalid)
 

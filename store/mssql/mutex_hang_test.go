@@ -24,7 +24,9 @@ type hang struct {
 }
 
 func hangs() []hang {
-	at := func(place tds.Place, effect tds.Effect) tds.Fault { return tds.Fault{Place: place, Effect: effect} }
+	at := func(place tds.Place, effect tds.Effect) tds.Fault {
+		return tds.Fault{Place: place, Effect: effect}
+	}
 	return []hang{
 		{name: "PRELOGIN never gets a response", logins: true, faults: []tds.Fault{at(tds.AtAccept, tds.Silence())}},
 		{name: "silent after PRELOGIN, before TLS and LOGIN7", logins: true, faults: []tds.Fault{at(tds.AtPrelogin, tds.Silence())}},

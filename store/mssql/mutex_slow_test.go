@@ -122,7 +122,7 @@ func (l *slowLocks) run(t *testing.T) {
 // In these tests, a firewall silently drops all existing connections.
 func TestSilentConnections(t *testing.T) {
 	t.Parallel()
-	for name, open := range map[string]func(t *testing.T, sim *mssqlsim.Server) *mssql.Store{"own pool": warm, "the application's pool": warmShared} {
+	for name, open := range map[string]func(t *testing.T, sim *mssqlsim.Server) *mssql.Store{"own pool": warm, "the application's pool": warmBatched} {
 		bubble(t, name, func(t *testing.T) {
 			sim := server(t)
 			locks := client(t, open(t, sim), mutex.Config{TTL: 9 * time.Second, Renew: time.Second})
@@ -194,8 +194,8 @@ func warm(t *testing.T, sim *mssqlsim.Server) *mssql.Store {
 	return st
 }
 
-// warmShared does the same with a pool of the application.
-func warmShared(t *testing.T, sim *mssqlsim.Server) *mssql.Store {
+// warmBatched does the same with a pool of the application.
+func warmBatched(t *testing.T, sim *mssqlsim.Server) *mssql.Store {
 	db := database(t, sim)
 	db.SetMaxIdleConns(10)
 	st, err := mssql.New(db, mssql.Config{})

@@ -17,7 +17,7 @@ import (
 // response must not say that the batch has done nothing: others may have seen what it wrote.
 
 // between holds the next statement that contains some text, and runs f meanwhile.
-func (r *sharing) between(text string, f func()) {
+func (r *batching) between(text string, f func()) {
 	gate := r.sim.Node.Gate(engine.BeforeStatement, engine.Match{Contains: text})
 	go func() {
 		defer gate.Open()
@@ -26,17 +26,17 @@ func (r *sharing) between(text string, f func()) {
 	}()
 }
 
-func (r *sharing) breakLease(c store.Claim) error {
+func (r *batching) breakLease(c store.Claim) error {
 	_, err := r.Break(r.t.Context(), c.Name, c.Owner)
 	return err
 }
 
 func TestRenewalThatIsOvertakenDoesNotDenyItsWrite(t *testing.T) {
 	a, b := claim("a", time.Hour), claim("b", time.Hour)
-	for name, overtake := range map[string]func(*sharing, store.Claim) error{"a break": (*sharing).breakLease, "a release": (*sharing).release} {
+	for name, overtake := range map[string]func(*batching, store.Claim) error{"a break": (*batching).breakLease, "a release": (*batching).release} {
 		renewal := func(how, read string, want error, claims ...store.Claim) {
 			bubble(t, how+", "+name, func(t *testing.T) {
-				r := newSharing(t)
+				r := newBatching(t)
 				grant(t, r, a)
 				grant(t, r, b)
 				if how == "one by one" {
@@ -59,7 +59,7 @@ func TestRenewalThatIsOvertakenDoesNotDenyItsWrite(t *testing.T) {
 
 func TestRenewalShowsItsOwnWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, c := newSharing(t), claim("job", time.Hour)
+		r, c := newBatching(t), claim("job", time.Hour)
 		granted := grant(t, r, c)
 		r.between("SELECT 1, @now, @stored", func() {
 			time.Sleep(time.Second)
@@ -74,12 +74,12 @@ func TestRenewalShowsItsOwnWrite(t *testing.T) {
 func TestGrantThatIsBrokenAtOnceIsNoRefusal(t *testing.T) {
 	a, b := claim("a", time.Hour), claim("b", time.Hour)
 	bubble(t, "alone", func(t *testing.T) {
-		r := newSharing(t)
+		r := newBatching(t)
 		r.between("[RowVersion]", func() { assert.NoError(t, r.breakLease(a)) })
 		assert.ErrorIs(t, r.acquire(a), store.ErrUnclear)
 	})
 	bubble(t, "together", func(t *testing.T) {
-		r := newSharing(t)
+		r := newBatching(t)
 		r.between("[RowVersion], c.i", func() { assert.NoError(t, r.breakLease(a)) })
 		errs := r.together(r.acquire, a, b)
 		assert.ErrorIs(t, <-errs[0], store.ErrUnclear)
@@ -89,7 +89,7 @@ func TestGrantThatIsBrokenAtOnceIsNoRefusal(t *testing.T) {
 
 func TestBreakSucceedsIfItsRowIsDeletedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, c := newSharing(t), claim("job", time.Hour)
+		r, c := newBatching(t), claim("job", time.Hour)
 		grant(t, r, c)
 		r.between("SELECT 1, @now", func() { assert.NoError(t, r.release(store.Claim{Name: c.Name, Owner: store.BrokenOwner(c.Owner)})) })
 		require.NoError(t, r.breakLease(c))

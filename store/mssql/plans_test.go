@@ -78,7 +78,7 @@ func realPlans(t *testing.T, db *sql.DB, dsn string, p planner, open func(dsn st
 	before := reads()
 	st, closeAll := open(address.String(), s.cfg)
 	mssql.StopSweeps(st)
-	sharedCases(t, st, func(calls func()) int { calls(); return 0 })
+	batchedCases(t, st, func(calls func()) int { calls(); return 0 })
 	contendedCases(t, st)
 	held, lost := claim("held", time.Hour), claim("lost", time.Hour)
 	grant(t, st, held)

@@ -118,10 +118,10 @@ func checkCollation(t table, name string) error {
 
 // operations holds the calls that can be batched.
 type operations struct {
-	grants, turns, passes *sqlpool.Operation[store.Claim, attempt]
-	nexts, laters         *sqlpool.Operation[standing, resultRow]
-	releases              *sqlpool.Operation[store.Claim, deletion]
-	finishes              *sqlpool.Operation[store.Claim, resultRow]
+	grants, turns, handoffs *sqlpool.Operation[store.Claim, attempt]
+	nexts, laters           *sqlpool.Operation[lineUpdate, resultRow]
+	releases                *sqlpool.Operation[store.Claim, deletion]
+	finishes                *sqlpool.Operation[store.Claim, resultRow]
 }
 
 func newOperations(p *pool, sql *statements) operations {
@@ -129,9 +129,9 @@ func newOperations(p *pool, sql *statements) operations {
 	return operations{
 		grants:   newOperation(p, "acquire", sqlpool.Ordinary, claim, sql.acquireOne, acquireMany),
 		turns:    newOperation(p, "acquire", sqlpool.Ordinary, claim, sql.turnOne, acquireMany),
-		passes:   newOperation(p, "acquire", sqlpool.Releasing, claim, sql.passOne, passMany), // an Unlock waits for it
-		nexts:    newOperation(p, "wait in line", sqlpool.Ordinary, standing.claim, sql.nextOne, nextMany),
-		laters:   newOperation(p, "wait in line", sqlpool.Ordinary, standing.claim, sql.laterOne, laterMany),
+		handoffs: newOperation(p, "acquire", sqlpool.Releasing, claim, sql.handoffOne, handoffMany), // an Unlock waits for it
+		nexts:    newOperation(p, "wait in line", sqlpool.Ordinary, lineUpdate.claim, sql.nextOne, nextMany),
+		laters:   newOperation(p, "wait in line", sqlpool.Ordinary, lineUpdate.claim, sql.laterOne, laterMany),
 		releases: newOperation(p, "release", sqlpool.Releasing, claim, sql.releaseOne, releaseMany),
 		finishes: newOperation(p, "finish", sqlpool.Releasing, claim, sql.finishOne, finishMany),
 	}

@@ -95,7 +95,7 @@ func TestRealServer(t *testing.T) {
 	t.Run("batched statements", func(t *testing.T) {
 		link, over := linkTo(t, dsn)
 		s := onNewTable(t, db, over, mssql.Config{})
-		sharedCases(t, s, func(calls func()) int {
+		batchedCases(t, s, func(calls func()) int {
 			before := link.RoundTrips()
 			calls()
 			return link.RoundTrips() - before

@@ -14,7 +14,6 @@ import (
 	mssqldb "github.com/microsoft/go-mssqldb"
 
 	"github.com/aaravsoft/leasehold/internal/servererr"
-	"github.com/aaravsoft/leasehold/internal/startup"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
@@ -120,7 +119,7 @@ FROM sys.databases WHERE name = DB_NAME();`
 // still starting. Without a deadline it makes one attempt. A wrong password is reported at once, unless
 // EnsureSchema has had to wait: a server that is starting may refuse the right one, so it is tried twice more.
 func (s *Store) EnsureSchema(ctx context.Context) error {
-	return startup.Retry(ctx, s.server.EnsureSchema)
+	return servererr.AwaitStartup(ctx, s.server.EnsureSchema)
 }
 
 // Grant runs the script of [Grants] for a principal. The Store's own login must own the table.

@@ -26,7 +26,7 @@ func (s *Store) newStarter() call.Starter {
 	}
 	release := &share.Route[deletion, []store.Result]{
 		Settle: func(_ store.Claim, d deletion) ([]store.Result, bool) {
-			return []store.Result{{}}, d.deleted && !d.placed
+			return []store.Result{{}}, d.deleted && !d.stillNext
 		},
 		Resume: func(ctx context.Context, c store.Claim, d deletion, err error) ([]store.Result, error) {
 			return sqlpool.Results([]store.Result{s.resumeRelease(ctx, c, d, err)}, []int{0})

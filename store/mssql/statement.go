@@ -20,6 +20,8 @@ const (
 	// expiry is the row's expiry, or @now if the row has expired. Conditions use this expression instead of the column
 	// because it is not sargable. Otherwise the optimizer could satisfy FORCESEEK with the index on the expiry, and
 	// read all live rows for each claim.
+	//
+	// An INDEX(1) hint is no alternative, because it would require a clustered key, and Babelfish ignores hints.
 	expiry = `CASE WHEN ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END`
 
 	// extended is the new expiry of the owner's own row. A statement that arrives late does not shorten the row, unless
@@ -66,10 +68,10 @@ const (
 //
 // The INSERT and the UPDATE form one transaction, which flushes the log once. The transaction sends nothing to the
 // client and never waits for it, so a lost connection cannot leave it open.
-const acquireSQL = head + declareRow + `, @place NVARCHAR(200) = @p5, @done INT;
+const acquireSQL = head + declareRow + `, @waiter_row NVARCHAR(200) = @p5, @done INT;
 BEGIN TRANSACTION;
 INSERT INTO {table} ({columns}) SELECT @name, @owner, @now, @now, {@now + @p3}, @p4
-	WHERE NOT EXISTS (SELECT 1 FROM {table} WITH (NOLOCK) WHERE LeaseName IN (@name, @place));
+	WHERE NOT EXISTS (SELECT 1 FROM {table} WITH (NOLOCK) WHERE LeaseName IN (@name, @waiter_row));
 SET @done = @@ROWCOUNT;
 IF @done = 1 ` + drawTokenSQL + `
 COMMIT TRANSACTION;
@@ -77,7 +79,7 @@ COMMIT TRANSACTION;
 
 const drawTokenSQL = `UPDATE {table} SET Metadata = Metadata WHERE LeaseName = @name;`
 
-const readBothSQL = `SELECT @done, @now, {columns}, [RowVersion] FROM {table} WITH (NOLOCK) WHERE LeaseName IN (@name, @place);`
+const readBothSQL = `SELECT @done, @now, {columns}, [RowVersion] FROM {table} WITH (NOLOCK) WHERE LeaseName IN (@name, @waiter_row);`
 
 // takeSQL takes over an expired row, extends the claim's own row, or inserts a row although a next-waiter row exists.
 // Its conditions are evaluated while the row is locked, so they hold under every isolation level. READCOMMITTEDLOCK is
@@ -85,7 +87,7 @@ const readBothSQL = `SELECT @done, @now, {columns}, [RowVersion] FROM {table} WI
 //
 // Afterward, takeSQL deletes the next-waiter row if that has expired or belongs to the new holder. A failure to delete
 // it does not affect the grant.
-const takeSQL = head + declareRow + `, @place NVARCHAR(200) = @p5, @ttl BIGINT = @p3, @until DATETIMEOFFSET, @done INT;
+const takeSQL = head + declareRow + `, @waiter_row NVARCHAR(200) = @p5, @ttl BIGINT = @p3, @until DATETIMEOFFSET, @done INT;
 SET @until = {@now + @ttl};
 BEGIN TRANSACTION;
 UPDATE {table} WITH (READCOMMITTEDLOCK) SET OwnerInstanceId = @owner, AcquiredAtUtc = CASE WHEN ExpiresAtUtc > @now THEN AcquiredAtUtc ELSE @now END,
@@ -97,7 +99,7 @@ UPDATE {table} SET Metadata = Metadata WHERE LeaseName = @name AND {mine};
 SET @done = @@ROWCOUNT;
 COMMIT TRANSACTION;
 BEGIN TRY
-	DELETE FROM {table} WHERE LeaseName = @place AND (@done = 1 AND OwnerInstanceId = @owner OR {expiry} <= @now);
+	DELETE FROM {table} WHERE LeaseName = @waiter_row AND (@done = 1 AND OwnerInstanceId = @owner OR {expiry} <= @now);
 END TRY
 BEGIN CATCH
 END CATCH
@@ -127,9 +129,9 @@ SET @done = @@ROWCOUNT;
 //
 // The row is deleted and not just marked as released, because a late renewal would match a marked row.
 const (
-	releaseSQL = head + declareRow + `, @place NVARCHAR(200) = @p3;
+	releaseSQL = head + declareRow + `, @waiter_row NVARCHAR(200) = @p3;
 DELETE FROM {table} WHERE LeaseName = @name AND {expiry} > @now AND {mine};
-SELECT @@ROWCOUNT, CASE WHEN EXISTS (SELECT 1 FROM {table} WITH (NOLOCK) WHERE LeaseName = @place AND OwnerInstanceId = @owner) THEN 1 ELSE 0 END;`
+SELECT @@ROWCOUNT, CASE WHEN EXISTS (SELECT 1 FROM {table} WITH (NOLOCK) WHERE LeaseName = @waiter_row AND OwnerInstanceId = @owner) THEN 1 ELSE 0 END;`
 	expelSQL = head + declareRow + `;
 DELETE FROM {table} WHERE LeaseName = @name AND {mine};
 SELECT @@ROWCOUNT;`

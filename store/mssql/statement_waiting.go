@@ -1,6 +1,6 @@
 package mssql
 
-// This file has the statements for contended names. In their SQL, "place" is the next-waiter row.
+// This file has the statements for contended names. In their SQL, "waiter_row" is the next-waiter row.
 
 // turnSQL is acquireSQL for a claim that has been waiting since @p6 milliseconds from now, which is a negative number.
 // Unlike acquireSQL, it also inserts the lease if there is a next-waiter row that does not reserve the name (the
@@ -8,16 +8,16 @@ package mssql
 //
 // READPAST skips a next-waiter row that is locked. Some servers wait for it anyway, and the lock timeout then rolls
 // back the grant. In that case [Store.attempt] falls back to acquireSQL.
-const turnSQL = head + declareRow + `, @place NVARCHAR(200) = @p5, @done INT;
+const turnSQL = head + declareRow + `, @waiter_row NVARCHAR(200) = @p5, @done INT;
 BEGIN TRANSACTION;
 INSERT INTO {table} ({columns}) SELECT @name, @owner, @now, @now, {@now + @p3}, @p4
-	WHERE NOT EXISTS (SELECT 1 FROM {table} WITH (NOLOCK) WHERE LeaseName IN (@name, @place) AND (LeaseName = @name
+	WHERE NOT EXISTS (SELECT 1 FROM {table} WITH (NOLOCK) WHERE LeaseName IN (@name, @waiter_row) AND (LeaseName = @name
 		OR {expiry} > @now AND OwnerInstanceId <> @owner AND AcquiredAtUtc <= DATEADD(millisecond, @p6, @now)));
 SET @done = @@ROWCOUNT;
 IF @done = 1
 BEGIN
 	` + drawTokenSQL + `
-	DELETE FROM {table} WITH (READPAST, READCOMMITTEDLOCK) WHERE LeaseName = @place AND (OwnerInstanceId = @owner OR {expiry} <= @now);
+	DELETE FROM {table} WITH (READPAST, READCOMMITTEDLOCK) WHERE LeaseName = @waiter_row AND (OwnerInstanceId = @owner OR {expiry} <= @now);
 END
 COMMIT TRANSACTION;
 ` + readBothSQL
@@ -27,29 +27,29 @@ COMMIT TRANSACTION;
 // months.
 const longestKnownWait = `-2147483647`
 
-// passSQL hands the live row of the owner @p7 to a claim that has been waiting since @p6 milliseconds from now (the
+// handoffSQL hands the live row of the owner @p7 to a claim that has been waiting since @p6 milliseconds from now (the
 // atomic-handoff rule). The conditions on the lease are evaluated while its row is locked. The next-waiter row is read
 // without a lock, because it affects only fairness.
-const passSQL = head + declareRow + `, @place NVARCHAR(200) = @p5, @before NVARCHAR(128) = @p7, @done INT;
+const handoffSQL = head + declareRow + `, @waiter_row NVARCHAR(200) = @p5, @before NVARCHAR(128) = @p7, @done INT;
 BEGIN TRANSACTION;
 UPDATE {table} SET OwnerInstanceId = @owner, AcquiredAtUtc = @now, RenewedAtUtc = @now, ExpiresAtUtc = {@now + @p3}, Metadata = @p4
 	WHERE LeaseName = @name AND {expiry} > @now AND CAST(OwnerInstanceId AS VARBINARY(256)) = CAST(@before AS VARBINARY(256))
-	AND NOT EXISTS (SELECT 1 FROM {table} AS place WITH (NOLOCK) WHERE place.LeaseName = @place AND {expiry} > @now
-		AND (place.OwnerInstanceId = @before OR @p6 > ` + longestKnownWait + ` AND place.AcquiredAtUtc <= DATEADD(millisecond, @p6, @now)));
+	AND NOT EXISTS (SELECT 1 FROM {table} AS waiter_row WITH (NOLOCK) WHERE waiter_row.LeaseName = @waiter_row AND {expiry} > @now
+		AND (waiter_row.OwnerInstanceId = @before OR @p6 > ` + longestKnownWait + ` AND waiter_row.AcquiredAtUtc <= DATEADD(millisecond, @p6, @now)));
 SET @done = @@ROWCOUNT;
 IF @done = 1 ` + drawTokenSQL + `
 COMMIT TRANSACTION;
 SELECT @done, @now, {columns}, [RowVersion] FROM {table} WITH (NOLOCK) WHERE LeaseName = @name;`
 
-// passManySQL is passSQL for many claims. In the JSON, b is the predecessor and w is the start of the wait.
-const passManySQL = head + declare + `, @done INT;
+// handoffManySQL is handoffSQL for many claims. In the JSON, b is the predecessor and w is the start of the wait.
+const handoffManySQL = head + declare + `, @done INT;
 BEGIN TRANSACTION;
 UPDATE l SET OwnerInstanceId = c.o, AcquiredAtUtc = @now, RenewedAtUtc = @now, ExpiresAtUtc = {@now + c.t}, Metadata = c.m
-	FROM ` + claimsToPass + unlockedRows + `
+	FROM ` + claimsToHandOff + unlockedRows + `
 	WHERE {expiry} > @now AND CAST(l.OwnerInstanceId AS VARBINARY(256)) = CAST(c.b AS VARBINARY(256))
-	AND NOT EXISTS (SELECT 1 FROM {table} AS place WITH (NOLOCK, FORCESEEK) WHERE place.LeaseName {= c.p} AND {expiry} > @now
-		AND (CAST(place.OwnerInstanceId AS VARBINARY(256)) = CAST(c.b AS VARBINARY(256))
-			OR c.w > ` + longestKnownWait + ` AND place.AcquiredAtUtc <= DATEADD(millisecond, c.w, @now))) {one plan};
+	AND NOT EXISTS (SELECT 1 FROM {table} AS waiter_row WITH (NOLOCK, FORCESEEK) WHERE waiter_row.LeaseName {= c.p} AND {expiry} > @now
+		AND (CAST(waiter_row.OwnerInstanceId AS VARBINARY(256)) = CAST(c.b AS VARBINARY(256))
+			OR c.w > ` + longestKnownWait + ` AND waiter_row.AcquiredAtUtc <= DATEADD(millisecond, c.w, @now))) {one plan};
 SET @done = @@ROWCOUNT;
 UPDATE l SET Metadata = l.Metadata FROM ` + claimsToGrant + unlockedRows + `
 	WHERE l.AcquiredAtUtc = @now AND ` + ownerOfClaim + ` {one plan};
@@ -85,19 +85,19 @@ UPDATE {table} SET RenewedAtUtc = CASE WHEN RenewedAtUtc < @p3 THEN @p3 ELSE DAT
 const (
 	nextManySQL = head + declare + `, @until DATETIMEOFFSET;
 SET @until = DATEADD(millisecond, @p4, @now);
-UPDATE l SET OwnerInstanceId = c.o, AcquiredAtUtc = {@p2 + c.w}, ExpiresAtUtc = @until FROM ` + claimsToStand + awaitedRows + `
+UPDATE l SET OwnerInstanceId = c.o, AcquiredAtUtc = {@p2 + c.w}, ExpiresAtUtc = @until FROM ` + claimsToQueue + awaitedRows + `
 	WHERE ` + ownerOfClaim + ` OR CAST(l.OwnerInstanceId AS VARBINARY(256)) = CAST(c.b AS VARBINARY(256))
 		OR l.AcquiredAtUtc > {@p2 + c.w} OR {expiry} <= @now OR {expiry} > @until {one plan};
-IF @@ROWCOUNT < @p3 INSERT INTO {table} ({columns}) SELECT c.n, c.o, {@p2 + c.w}, @now, @until, NULL FROM ` + claimsToStand + `
+IF @@ROWCOUNT < @p3 INSERT INTO {table} ({columns}) SELECT c.n, c.o, {@p2 + c.w}, @now, @until, NULL FROM ` + claimsToQueue + `
 	WHERE NOT EXISTS (SELECT 1 FROM {table} WITH (NOLOCK, FORCESEEK) WHERE LeaseName {= c.n}) {one plan};
-` + readPlacesSQL
+` + readNextWaitersSQL
 
 	laterManySQL = head + declare + `;
 UPDATE l SET RenewedAtUtc = CASE WHEN l.RenewedAtUtc < {@p2 + c.w} THEN {@p2 + c.w} ELSE DATEADD(millisecond, c.t, l.RenewedAtUtc) END
 	FROM ` + claimsToPostpone + awaitedRows + ` WHERE NOT ` + ownerOfClaim + ` {one plan};
-` + readPlacesSQL
+` + readNextWaitersSQL
 
-	readPlacesSQL = `SELECT 0, @now, {columns}, c.i FROM ` + claimsToRead + dirtyRows + ` {one plan};`
+	readNextWaitersSQL = `SELECT 0, @now, {columns}, c.i FROM ` + claimsToRead + dirtyRows + ` {one plan};`
 )
 
 // freeSQL and freeManySQL return the indexes of the names that have no row. They may see a release that is not

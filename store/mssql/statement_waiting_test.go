@@ -43,14 +43,14 @@ func TestTheTurnOfTheNextClaim(t *testing.T) {
 		assert.Equal(t, 1, requests(sim, func() { grant(t, st, next) }))
 		assert.EqualValues(t, 1, sim.Node.Work().Sub(before).Commits)
 		require.NoError(t, release(t, st, next).Err)
-		assert.Equal(t, 1, requests(sim, func() { grant(t, st, claim("job", time.Minute)) }), "the place is gone")
+		assert.Equal(t, 1, requests(sim, func() { grant(t, st, claim("job", time.Minute)) }), "the next-waiter row is gone")
 	})
 
-	bubble(t, "is not lost to a place that cannot be deleted", func(t *testing.T) {
+	bubble(t, "is not lost to a next-waiter row that cannot be deleted", func(t *testing.T) {
 		sim := server(t)
 		st, holder, next := inLine(t, sim)
 		require.NoError(t, release(t, st, holder).Err)
-		locked := sim.Node.Fail(engine.BeforeStatement, engine.Match{Contains: "WHERE LeaseName = @place AND ("}, -1, sqlerr.LockTimeout())
+		locked := sim.Node.Fail(engine.BeforeStatement, engine.Match{Contains: "WHERE LeaseName = @waiter_row AND ("}, -1, sqlerr.LockTimeout())
 		grant(t, st, next)
 		assert.Equal(t, 2, locked.Hits())
 	})
@@ -74,7 +74,7 @@ func TestTheTurnOfTheNextClaim(t *testing.T) {
 	}
 }
 
-func TestPassingOn(t *testing.T) {
+func TestHandoff(t *testing.T) {
 	bubble(t, "a fence delays it only briefly, and nothing changes", func(t *testing.T) {
 		sim := server(t)
 		st, holder, next := ready(t, sim), claim("job", time.Hour), claim("job", time.Hour)
@@ -119,22 +119,22 @@ func TestPassingOn(t *testing.T) {
 		grant(t, st, holder)
 		next.Predecessor = holder.Owner
 		gate := sim.Node.Gate(engine.RowVersionDrawn, engine.Match{Contains: "@before"})
-		passed := make(chan store.Lease)
+		handedOff := make(chan store.Lease)
 		go func() {
 			lease, err := st.Acquire(t.Context(), next)
 			assert.NoError(t, err)
-			passed <- lease
+			handedOff <- lease
 		}()
 		<-gate.Arrived()
 		late := grant(t, other, holder) // a late request of the predecessor
 		gate.Open()
-		assert.Greater(t, (<-passed).Token, late.Token)
+		assert.Greater(t, (<-handedOff).Token, late.Token)
 	})
 }
 
 func TestBatchedStatementsForContendedNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newSharing(t)
+		r := newBatching(t)
 		r.sim.SetPace(mssqlsim.Pace{Request: time.Millisecond})
 		assert.Less(t, requests(r.sim, func() { contendedCases(t, r.Store) }), 150, "for 480 claims")
 	})
@@ -240,7 +240,7 @@ func TestHandOverTakesATwentiethOfTheHold(t *testing.T) {
 	}
 }
 
-func TestManyAwaitedNamesShareStatements(t *testing.T) {
+func TestManyAwaitedNamesAreBatched(t *testing.T) {
 	n := pace.Size(200, 50)
 	for _, processes := range []int{1, 2} { // one of two is not next
 		if processes > 1 && !pace.Full() {
@@ -269,7 +269,7 @@ func TestManyAwaitedNamesShareStatements(t *testing.T) {
 			done(t, claims, holder.Release)
 			released := time.Now()
 			for _, at := range got[:n] {
-				assert.Less(t, (<-at).Sub(released), 400*time.Millisecond, "the process has kept its places")
+				assert.Less(t, (<-at).Sub(released), 400*time.Millisecond, "the process has kept its next-waiter rows")
 			}
 			for _, at := range got[n:] {
 				<-at

@@ -1,7 +1,7 @@
 -- These are the batches that leasehold sends to SQL Server, with the default table.
 --
--- A claim is one caller's request for one name. A "place" is a next-waiter row, which says who is next in line for a
--- name. Durations are in milliseconds. LOCK_TIMEOUT is shown at its maximum, and is lower for short TTLs and for
+-- A claim is one caller's request for one name. A "waiter_row" is a next-waiter row, which says who is next in line for
+-- a name. Durations are in milliseconds. LOCK_TIMEOUT is shown at its maximum, and is lower for short TTLs and for
 -- batches with several claims.
 --
 -- Concurrent claims share a batch, which receives them as a JSON list with these keys: i index, n name, o owner, t TTL,
@@ -18,28 +18,28 @@
 -- @p1 name, @p2 owner, @p3 TTL, @p4 metadata, @p5 name of the next-waiter row
 SET NOCOUNT ON; SET XACT_ABORT ON; SET IMPLICIT_TRANSACTIONS OFF; SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET
 		LOCK_TIMEOUT 2000;
-DECLARE @now DATETIMEOFFSET = SYSUTCDATETIME(), @name NVARCHAR(200) = @p1, @owner NVARCHAR(128) = @p2, @place
+DECLARE @now DATETIMEOFFSET = SYSUTCDATETIME(), @name NVARCHAR(200) = @p1, @owner NVARCHAR(128) = @p2, @waiter_row
 		NVARCHAR(200) = @p5, @done INT;
 BEGIN TRANSACTION;
 INSERT INTO [lease].[Leases] (LeaseName, OwnerInstanceId, AcquiredAtUtc, RenewedAtUtc, ExpiresAtUtc, Metadata) SELECT
 		@name, @owner, @now, @now, DATEADD(millisecond, @p3 % 1000, DATEADD(second, @p3 / 1000, @now)), @p4
-	WHERE NOT EXISTS (SELECT 1 FROM [lease].[Leases] WITH (NOLOCK) WHERE LeaseName IN (@name, @place));
+	WHERE NOT EXISTS (SELECT 1 FROM [lease].[Leases] WITH (NOLOCK) WHERE LeaseName IN (@name, @waiter_row));
 SET @done = @@ROWCOUNT;
 IF @done = 1 UPDATE [lease].[Leases] SET Metadata = Metadata WHERE LeaseName = @name;
 COMMIT TRANSACTION;
 SELECT @done, @now, LeaseName, OwnerInstanceId, AcquiredAtUtc, RenewedAtUtc, ExpiresAtUtc, Metadata, [RowVersion] FROM
-		[lease].[Leases] WITH (NOLOCK) WHERE LeaseName IN (@name, @place);
+		[lease].[Leases] WITH (NOLOCK) WHERE LeaseName IN (@name, @waiter_row);
 
 -- Poll: grant a name that has no row, unless another process has waited longer.
 -- @p1 name, @p2 owner, @p3 TTL, @p4 metadata, @p5 name of the next-waiter row, @p6 start of the wait, relative to now
 SET NOCOUNT ON; SET XACT_ABORT ON; SET IMPLICIT_TRANSACTIONS OFF; SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET
 		LOCK_TIMEOUT 2000;
-DECLARE @now DATETIMEOFFSET = SYSUTCDATETIME(), @name NVARCHAR(200) = @p1, @owner NVARCHAR(128) = @p2, @place
+DECLARE @now DATETIMEOFFSET = SYSUTCDATETIME(), @name NVARCHAR(200) = @p1, @owner NVARCHAR(128) = @p2, @waiter_row
 		NVARCHAR(200) = @p5, @done INT;
 BEGIN TRANSACTION;
 INSERT INTO [lease].[Leases] (LeaseName, OwnerInstanceId, AcquiredAtUtc, RenewedAtUtc, ExpiresAtUtc, Metadata) SELECT
 		@name, @owner, @now, @now, DATEADD(millisecond, @p3 % 1000, DATEADD(second, @p3 / 1000, @now)), @p4
-	WHERE NOT EXISTS (SELECT 1 FROM [lease].[Leases] WITH (NOLOCK) WHERE LeaseName IN (@name, @place) AND (LeaseName =
+	WHERE NOT EXISTS (SELECT 1 FROM [lease].[Leases] WITH (NOLOCK) WHERE LeaseName IN (@name, @waiter_row) AND (LeaseName =
 		@name
 		OR CASE WHEN ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END > @now AND OwnerInstanceId <> @owner AND
 		AcquiredAtUtc <= DATEADD(millisecond, @p6, @now)));
@@ -47,18 +47,18 @@ SET @done = @@ROWCOUNT;
 IF @done = 1
 BEGIN
 	UPDATE [lease].[Leases] SET Metadata = Metadata WHERE LeaseName = @name;
-	DELETE FROM [lease].[Leases] WITH (READPAST, READCOMMITTEDLOCK) WHERE LeaseName = @place AND (OwnerInstanceId = @owner
-		OR CASE WHEN ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END <= @now);
+	DELETE FROM [lease].[Leases] WITH (READPAST, READCOMMITTEDLOCK) WHERE LeaseName = @waiter_row AND (OwnerInstanceId =
+		@owner OR CASE WHEN ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END <= @now);
 END
 COMMIT TRANSACTION;
 SELECT @done, @now, LeaseName, OwnerInstanceId, AcquiredAtUtc, RenewedAtUtc, ExpiresAtUtc, Metadata, [RowVersion] FROM
-		[lease].[Leases] WITH (NOLOCK) WHERE LeaseName IN (@name, @place);
+		[lease].[Leases] WITH (NOLOCK) WHERE LeaseName IN (@name, @waiter_row);
 
 -- Take over an expired row, or extend the claim's own.
 -- @p1 name, @p2 owner, @p3 TTL, @p4 metadata, @p5 name of the next-waiter row
 SET NOCOUNT ON; SET XACT_ABORT ON; SET IMPLICIT_TRANSACTIONS OFF; SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET
 		LOCK_TIMEOUT 2000;
-DECLARE @now DATETIMEOFFSET = SYSUTCDATETIME(), @name NVARCHAR(200) = @p1, @owner NVARCHAR(128) = @p2, @place
+DECLARE @now DATETIMEOFFSET = SYSUTCDATETIME(), @name NVARCHAR(200) = @p1, @owner NVARCHAR(128) = @p2, @waiter_row
 		NVARCHAR(200) = @p5, @ttl BIGINT = @p3, @until DATETIMEOFFSET, @done INT;
 SET @until = DATEADD(millisecond, @ttl % 1000, DATEADD(second, @ttl / 1000, @now));
 BEGIN TRANSACTION;
@@ -76,30 +76,30 @@ UPDATE [lease].[Leases] SET Metadata = Metadata WHERE LeaseName = @name AND CAST
 SET @done = @@ROWCOUNT;
 COMMIT TRANSACTION;
 BEGIN TRY
-	DELETE FROM [lease].[Leases] WHERE LeaseName = @place AND (@done = 1 AND OwnerInstanceId = @owner OR CASE WHEN
+	DELETE FROM [lease].[Leases] WHERE LeaseName = @waiter_row AND (@done = 1 AND OwnerInstanceId = @owner OR CASE WHEN
 		ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END <= @now);
 END TRY
 BEGIN CATCH
 END CATCH
 SELECT @done, @now, LeaseName, OwnerInstanceId, AcquiredAtUtc, RenewedAtUtc, ExpiresAtUtc, Metadata, [RowVersion] FROM
-		[lease].[Leases] WITH (NOLOCK) WHERE LeaseName IN (@name, @place);
+		[lease].[Leases] WITH (NOLOCK) WHERE LeaseName IN (@name, @waiter_row);
 
 -- Handoff: give a live row to a new owner.
 -- @p1 name, @p2 owner, @p3 TTL, @p4 metadata, @p5 name of the next-waiter row, @p6 start of the wait, relative to now,
 -- @p7 previous owner
 SET NOCOUNT ON; SET XACT_ABORT ON; SET IMPLICIT_TRANSACTIONS OFF; SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET
 		LOCK_TIMEOUT 2000;
-DECLARE @now DATETIMEOFFSET = SYSUTCDATETIME(), @name NVARCHAR(200) = @p1, @owner NVARCHAR(128) = @p2, @place
+DECLARE @now DATETIMEOFFSET = SYSUTCDATETIME(), @name NVARCHAR(200) = @p1, @owner NVARCHAR(128) = @p2, @waiter_row
 		NVARCHAR(200) = @p5, @before NVARCHAR(128) = @p7, @done INT;
 BEGIN TRANSACTION;
 UPDATE [lease].[Leases] SET OwnerInstanceId = @owner, AcquiredAtUtc = @now, RenewedAtUtc = @now, ExpiresAtUtc =
 		DATEADD(millisecond, @p3 % 1000, DATEADD(second, @p3 / 1000, @now)), Metadata = @p4
 	WHERE LeaseName = @name AND CASE WHEN ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END > @now AND
 		CAST(OwnerInstanceId AS VARBINARY(256)) = CAST(@before AS VARBINARY(256))
-	AND NOT EXISTS (SELECT 1 FROM [lease].[Leases] AS place WITH (NOLOCK) WHERE place.LeaseName = @place AND CASE WHEN
-		ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END > @now
-		AND (place.OwnerInstanceId = @before OR @p6 > -2147483647 AND place.AcquiredAtUtc <= DATEADD(millisecond, @p6,
-		@now)));
+	AND NOT EXISTS (SELECT 1 FROM [lease].[Leases] AS waiter_row WITH (NOLOCK) WHERE waiter_row.LeaseName = @waiter_row AND
+		CASE WHEN ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END > @now
+		AND (waiter_row.OwnerInstanceId = @before OR @p6 > -2147483647 AND waiter_row.AcquiredAtUtc <= DATEADD(millisecond,
+		@p6, @now)));
 SET @done = @@ROWCOUNT;
 IF @done = 1 UPDATE [lease].[Leases] SET Metadata = Metadata WHERE LeaseName = @name;
 COMMIT TRANSACTION;
@@ -165,11 +165,11 @@ ELSE SELECT 0, SYSDATETIMEOFFSET(), LeaseName, OwnerInstanceId, AcquiredAtUtc, R
 -- @p1 name, @p2 owner, @p3 name of the next-waiter row
 SET NOCOUNT ON; SET XACT_ABORT ON; SET IMPLICIT_TRANSACTIONS OFF; SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET
 		LOCK_TIMEOUT 2000;
-DECLARE @now DATETIMEOFFSET = SYSUTCDATETIME(), @name NVARCHAR(200) = @p1, @owner NVARCHAR(128) = @p2, @place
+DECLARE @now DATETIMEOFFSET = SYSUTCDATETIME(), @name NVARCHAR(200) = @p1, @owner NVARCHAR(128) = @p2, @waiter_row
 		NVARCHAR(200) = @p3;
 DELETE FROM [lease].[Leases] WHERE LeaseName = @name AND CASE WHEN ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END >
 		@now AND CAST(OwnerInstanceId AS VARBINARY(256)) = CAST(@owner AS VARBINARY(256));
-SELECT @@ROWCOUNT, CASE WHEN EXISTS (SELECT 1 FROM [lease].[Leases] WITH (NOLOCK) WHERE LeaseName = @place AND
+SELECT @@ROWCOUNT, CASE WHEN EXISTS (SELECT 1 FROM [lease].[Leases] WITH (NOLOCK) WHERE LeaseName = @waiter_row AND
 		OwnerInstanceId = @owner) THEN 1 ELSE 0 END;
 
 -- Delete the owner's expired lease or next-waiter row.
@@ -266,10 +266,10 @@ UPDATE l SET OwnerInstanceId = c.o, AcquiredAtUtc = @now, RenewedAtUtc = @now, E
 		l.LeaseName = c.n COLLATE Latin1_General_100_BIN2
 	WHERE CASE WHEN ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END > @now AND CAST(l.OwnerInstanceId AS
 		VARBINARY(256)) = CAST(c.b AS VARBINARY(256))
-	AND NOT EXISTS (SELECT 1 FROM [lease].[Leases] AS place WITH (NOLOCK, FORCESEEK) WHERE place.LeaseName = c.p COLLATE
-		Latin1_General_100_BIN2 AND CASE WHEN ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END > @now
-		AND (CAST(place.OwnerInstanceId AS VARBINARY(256)) = CAST(c.b AS VARBINARY(256))
-			OR c.w > -2147483647 AND place.AcquiredAtUtc <= DATEADD(millisecond, c.w, @now))) OPTION (KEEPFIXED PLAN);
+	AND NOT EXISTS (SELECT 1 FROM [lease].[Leases] AS waiter_row WITH (NOLOCK, FORCESEEK) WHERE waiter_row.LeaseName = c.p
+		COLLATE Latin1_General_100_BIN2 AND CASE WHEN ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END > @now
+		AND (CAST(waiter_row.OwnerInstanceId AS VARBINARY(256)) = CAST(c.b AS VARBINARY(256))
+			OR c.w > -2147483647 AND waiter_row.AcquiredAtUtc <= DATEADD(millisecond, c.w, @now))) OPTION (KEEPFIXED PLAN);
 SET @done = @@ROWCOUNT;
 UPDATE l SET Metadata = l.Metadata FROM OPENJSON(@p1) WITH (n NVARCHAR(200), o NVARCHAR(128), t BIGINT) AS c INNER LOOP
 		JOIN [lease].[Leases] AS l WITH (READPAST, READCOMMITTEDLOCK, FORCESEEK) ON l.LeaseName = c.n COLLATE
@@ -411,9 +411,9 @@ DELETE l OUTPUT deleted.LeaseName INTO @gone (Name) FROM OPENJSON(@p1) WITH (n N
 	WHERE CASE WHEN ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END > @now AND CAST(OwnerInstanceId AS VARBINARY(256))
 		= CAST(c.o AS VARBINARY(256))
 	AND CAST(LeaseName AS VARBINARY(800)) = CAST(c.n AS VARBINARY(800))
-	AND NOT EXISTS (SELECT 1 FROM [lease].[Leases] AS place WITH (NOLOCK, FORCESEEK) WHERE place.LeaseName = c.p COLLATE
-		Latin1_General_100_BIN2
-		AND CAST(place.OwnerInstanceId AS VARBINARY(256)) = CAST(c.o AS VARBINARY(256))) OPTION (KEEPFIXED PLAN);
+	AND NOT EXISTS (SELECT 1 FROM [lease].[Leases] AS waiter_row WITH (NOLOCK, FORCESEEK) WHERE waiter_row.LeaseName = c.p
+		COLLATE Latin1_General_100_BIN2
+		AND CAST(waiter_row.OwnerInstanceId AS VARBINARY(256)) = CAST(c.o AS VARBINARY(256))) OPTION (KEEPFIXED PLAN);
 SELECT Name FROM @gone;
 
 -- Unlock with a minimum hold.
@@ -707,9 +707,9 @@ DELETE FROM [lease].[Leases] FROM OPENJSON(@p1) WITH (n NVARCHAR(200), o NVARCHA
 		ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END > @now AND CAST(OwnerInstanceId AS VARBINARY(256)) = CAST(c.o AS
 		VARBINARY(256))
 	AND CAST(LeaseName AS VARBINARY(800)) = CAST(c.n AS VARBINARY(800))
-	AND NOT EXISTS (SELECT 1 FROM [lease].[Leases] AS place WITH (NOLOCK, FORCESEEK) WHERE place.LeaseName BETWEEN (c.p
-		COLLATE Latin1_General_100_BIN2) AND (c.p COLLATE Latin1_General_100_BIN2)
-		AND CAST(place.OwnerInstanceId AS VARBINARY(256)) = CAST(c.o AS VARBINARY(256)));
+	AND NOT EXISTS (SELECT 1 FROM [lease].[Leases] AS waiter_row WITH (NOLOCK, FORCESEEK) WHERE waiter_row.LeaseName
+		BETWEEN (c.p COLLATE Latin1_General_100_BIN2) AND (c.p COLLATE Latin1_General_100_BIN2)
+		AND CAST(waiter_row.OwnerInstanceId AS VARBINARY(256)) = CAST(c.o AS VARBINARY(256)));
 IF @@ROWCOUNT = @p2
 BEGIN
 	COMMIT TRANSACTION;
@@ -724,9 +724,9 @@ BEGIN
 		Latin1_General_100_BIN2) AND CASE WHEN ExpiresAtUtc > @now THEN ExpiresAtUtc ELSE @now END > @now AND
 		CAST(OwnerInstanceId AS VARBINARY(256)) = CAST(c.o AS VARBINARY(256))
 	AND CAST(LeaseName AS VARBINARY(800)) = CAST(c.n AS VARBINARY(800))
-	AND NOT EXISTS (SELECT 1 FROM [lease].[Leases] AS place WITH (NOLOCK, FORCESEEK) WHERE place.LeaseName BETWEEN (c.p
-		COLLATE Latin1_General_100_BIN2) AND (c.p COLLATE Latin1_General_100_BIN2)
-		AND CAST(place.OwnerInstanceId AS VARBINARY(256)) = CAST(c.o AS VARBINARY(256)));
+	AND NOT EXISTS (SELECT 1 FROM [lease].[Leases] AS waiter_row WITH (NOLOCK, FORCESEEK) WHERE waiter_row.LeaseName
+		BETWEEN (c.p COLLATE Latin1_General_100_BIN2) AND (c.p COLLATE Latin1_General_100_BIN2)
+		AND CAST(waiter_row.OwnerInstanceId AS VARBINARY(256)) = CAST(c.o AS VARBINARY(256)));
 	SELECT Name FROM @gone;
 END;
 

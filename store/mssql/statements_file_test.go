@@ -13,7 +13,7 @@ func TestStatementsFile(t *testing.T) {
 	leases, err := Config{}.table()
 	require.NoError(t, err)
 	f := sqlfile.New(t, "These are the batches that leasehold sends to SQL Server, with the default table.\n\n"+
-		`A claim is one caller's request for one name. A "place" is a next-waiter row, which says who is next in line for a name. `+
+		`A claim is one caller's request for one name. A "waiter_row" is a next-waiter row, which says who is next in line for a name. `+
 		"Durations are in milliseconds. LOCK_TIMEOUT is shown at its maximum, and is lower for short TTLs and for batches with several claims.\n\n"+
 		"Concurrent claims share a batch, which receives them as a JSON list with these keys: i index, n name, o owner, t TTL, m metadata, "+
 		"p name of the next-waiter row, b previous owner, w start of the wait.")
@@ -46,7 +46,7 @@ func listSingleClaims(f *sqlfile.File, s *statements) {
 	f.Add("Lock: grant a name that has no row and no waiter."+claim, s.acquire[0])
 	f.Add("Poll: grant a name that has no row, unless another process has waited longer."+poll, s.turn[0])
 	f.Add("Take over an expired row, or extend the claim's own."+claim, s.take[0])
-	f.Add("Handoff: give a live row to a new owner."+poll+", @p7 previous owner", s.pass[0])
+	f.Add("Handoff: give a live row to a new owner."+poll+", @p7 previous owner", s.handoff[0])
 	f.Add("Take or renew a next-waiter row."+row+", @p3 start of the wait, @p4 lifetime, @p5 holder of the lock", s.next[0])
 	f.Add("Record in a next-waiter row when another waiter polls again."+row+", @p3 time of the poll, @p4 time between two waiters' polls", s.later[0])
 	f.Add("Watch for a release.\n@p1 name", s.free[0])
@@ -64,7 +64,7 @@ func listSingleClaims(f *sqlfile.File, s *statements) {
 func listManyClaims(f *sqlfile.File, b *batches) {
 	f.Section("Locking and unlocking, for several claims")
 	f.Add("Lock.\n@p1 claims, @p2 their names and those of their next-waiter rows, @p3 number of claims", b.acquireMany[0])
-	f.Add("Handoff.\n@p1 claims", b.passMany[0])
+	f.Add("Handoff.\n@p1 claims", b.handoffMany[0])
 	f.Add("Take or renew next-waiter rows.\n@p1 claims, @p2 time from which w counts, @p3 number of claims, @p4 lifetime", b.nextMany[0])
 	f.Add("Record when other waiters poll again.\n@p1 claims, with the time of the poll in w and the time between polls in t, @p2 time from which w counts", b.laterMany[0])
 	f.Add("Watch for releases.\n@p1 claims", b.freeMany.hinted[0])

@@ -33,11 +33,11 @@ func (t *text) within(wait time.Duration) string {
 }
 
 // statements holds the statements for a single claim.
-type statements struct{ acquire, turn, pass, free, take, next, later, renew, release, expel, finish, fence, get, list, breakLease text }
+type statements struct{ acquire, turn, handoff, free, take, next, later, renew, release, expel, finish, fence, get, list, breakLease text }
 
 func newStatements(t table) *statements {
 	return &statements{
-		acquire: t.text(acquireSQL), turn: t.text(turnSQL), pass: t.text(passSQL), free: t.text(freeSQL),
+		acquire: t.text(acquireSQL), turn: t.text(turnSQL), handoff: t.text(handoffSQL), free: t.text(freeSQL),
 		take: t.text(takeSQL), next: t.text(nextSQL), later: t.text(laterSQL),
 		renew: t.text(renewSQL), release: t.text(releaseSQL), expel: t.text(expelSQL), finish: t.text(finishSQL),
 		fence: t.text(fenceSQL), get: t.text(getSQL), list: t.text(listSQL), breakLease: t.text(breakSQL),
@@ -49,8 +49,8 @@ func newStatements(t table) *statements {
 type batches struct {
 	variant variant
 
-	acquireMany, passMany, nextMany, laterMany, renewMany, renewEach, releaseMany, finishMany text
-	look, survey, surveyMasked, freeMany, sweep                                               seeking
+	acquireMany, handoffMany, nextMany, laterMany, renewMany, renewEach, releaseMany, finishMany text
+	look, survey, surveyMasked, freeMany, sweep                                                  seeking
 }
 
 // seeking holds a statement in two forms: with the hints that pin its query plan, and without them.
@@ -64,7 +64,7 @@ func newBatches(t table, d variant, collation string) *batches {
 	both := func(sql string) seeking { return seeking{finish(sql), finish(withoutHints.Replace(sql))} }
 	return &batches{
 		variant:     d,
-		acquireMany: of(d.unmaskMetadata(acquireManySQL)), passMany: of(d.unmaskMetadata(passManySQL)),
+		acquireMany: of(d.unmaskMetadata(acquireManySQL)), handoffMany: of(d.unmaskMetadata(handoffManySQL)),
 		nextMany: of(nextManySQL), laterMany: of(laterManySQL),
 		renewMany: of(renewManySQL), renewEach: of(renewEachSQL), releaseMany: of(d.releaseManySQL), finishMany: of(finishManySQL),
 		look: both(d.byKey(lookSQL)), freeMany: both(d.byKey(freeManySQL)), sweep: both(d.byKey(sweepSQL)),

@@ -27,7 +27,7 @@ type jsonClaim struct {
 	Owner        string `json:"o,omitempty"`
 	Milliseconds int64  `json:"t"`
 	Text         string `json:"m,omitempty"` // the metadata for a grant, or the new owner for Finish
-	Place        string `json:"p,omitempty"`
+	WaiterRow    string `json:"p,omitempty"`
 	Before       string `json:"b,omitempty"` // the owner that the claim may replace
 	When         int64  `json:"w"`           // a time, as an offset in milliseconds
 }
@@ -94,6 +94,8 @@ type resultRow struct {
 }
 
 // scan reads the current row. Any columns after those of the table are stored in more.
+//
+// The client computes the remaining time, because DATEDIFF overflows, and counts boundaries instead of elapsed time.
 func (a *resultRow) scan(rows *sql.Rows, more ...any) error {
 	l := &a.lease
 	var metadata sql.NullString

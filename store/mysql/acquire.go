@@ -28,20 +28,23 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 	}
 	s.hosts.AllowCommits()
 	if c.Predecessor != "" {
-		return s.pass(ctx, c)
+		return s.handOff(ctx, c)
 	}
-	r, err := s.firstFor(c).do(ctx, entryOf(c))
-	return s.resumeAcquire(ctx, c, r, err)
+	a, err := s.firstAttempt(ctx, c)
+	return s.resumeAcquire(ctx, c, a, err)
 }
 
-// firstFor returns the batch with which an Acquire begins. Most polls are refused, and a read finds that out with two
+// firstAttempt sends the batch with which an Acquire begins. Most polls are refused, and a read finds that out with two
 // statements instead of fourteen. Only the next waiter polls before the shortest pause is over. It does not read first,
 // because another round trip would be a large part of such a short wait.
-func (s *Store) firstFor(c store.Claim) *write {
+//
+// The read is a batch of its own because MySQL cannot skip the rest of a batch. The price is one more round trip for
+// the grant.
+func (s *Store) firstAttempt(ctx context.Context, c store.Claim) (attempt, error) {
 	if c.Waits && c.Waited >= limits.ShortestPause {
-		return s.polls
+		return s.polls.do(ctx, entryOf(c))
 	}
-	return s.insertFor(c)
+	return s.insertFor(c).do(ctx, entryOf(c))
 }
 
 // insertFor returns the batch that grants a name without a row.
@@ -53,11 +56,11 @@ func (s *Store) insertFor(c store.Claim) *write {
 }
 
 // resumeAcquire continues Acquire after its first statement.
-func (s *Store) resumeAcquire(ctx context.Context, c store.Claim, r reply, err error) (store.Lease, error) {
-	lease, err := s.decide(ctx, c, r, err)
+func (s *Store) resumeAcquire(ctx context.Context, c store.Claim, a attempt, err error) (store.Lease, error) {
+	lease, err := s.decide(ctx, c, a, err)
 	lease, err = hosts.RetryIfMoved(lease, err, func() (store.Lease, error) {
-		r, err := s.firstFor(c).do(ctx, entryOf(c))
-		return s.decide(ctx, c, r, err)
+		a, err := s.firstAttempt(ctx, c)
+		return s.decide(ctx, c, a, err)
 	})
 	s.watch.Observe(c, err)
 	if number(err) == lockTimeout {
@@ -66,25 +69,25 @@ func (s *Store) resumeAcquire(ctx context.Context, c store.Claim, r reply, err e
 	return lease, err
 }
 
-// decide turns the reply to a statement into a grant or a refusal. It tries again as long as other sessions change the rows
+// decide turns an attempt into a grant or a refusal. It tries again as long as other sessions change the rows
 // between its steps.
-func (s *Store) decide(ctx context.Context, c store.Claim, r reply, err error) (store.Lease, error) {
+func (s *Store) decide(ctx context.Context, c store.Claim, a attempt, err error) (store.Lease, error) {
 	failure := locked("acquire")
 	for attempts := 1; ; attempts++ {
 		if err != nil {
 			return store.Lease{}, err
 		}
-		if r.grants(c) {
+		if a.showsGrant(c) {
 			s.sweeper.Start(s.sweep)
-			s.leavePlace(ctx, c.Owner, r)
-			return s.granted(c, r), nil
+			s.leaveLine(ctx, c.Owner, a)
+			return s.granted(c, a), nil
 		}
 		next := s.insertFor(c)
-		switch d := store.Decide(c, r.now, r.row, r.place); {
-		case d.Refusal == nil && r.row.Owner != "":
+		switch d := store.Decide(c, a.now, a.row, a.nextWaiter); {
+		case d.Refusal == nil && a.row.Owner != "":
 			next = s.takeovers
 		case d.Refusal == nil: // the batch has only read, or one of the two rows has just been deleted
-		case d.Place == nil || s.getInLine(ctx, c, d, r.place):
+		case d.Place == nil || s.getInLine(ctx, c, d, a.nextWaiter):
 			return store.Lease{}, d.Refusal
 		default:
 			failure = d.Refusal
@@ -92,38 +95,38 @@ func (s *Store) decide(ctx context.Context, c store.Claim, r reply, err error) (
 		if attempts == server.AcquireAttempts {
 			return store.Lease{}, failure
 		}
-		r, err = next.do(ctx, entryOf(c))
+		a, err = next.do(ctx, entryOf(c))
 	}
 }
 
-// grants reports whether the batch has written the claim's row. It checks more than the owner, because an insert may
+// showsGrant reports whether the batch has written the claim's row. It checks more than the owner, because an insert may
 // have found a row that an earlier request of the same owner wrote, and that row's TTL does not count from this
 // request.
-func (r reply) grants(c store.Claim) bool {
-	return r.chosen && r.row.Owner == c.Owner && r.row.Metadata == c.Metadata && r.row.Renewed.Equal(r.now) && r.row.Left >= c.TTL
+func (a attempt) showsGrant(c store.Claim) bool {
+	return a.chosen && a.row.Owner == c.Owner && a.row.Metadata == c.Metadata && a.row.Renewed.Equal(a.now) && a.row.Left >= c.TTL
 }
 
-func (s *Store) granted(c store.Claim, r reply) store.Lease {
+func (s *Store) granted(c store.Claim, a attempt) store.Lease {
 	s.pool.Held(c)
-	r.row.Token, r.row.Version = r.token, r.token
-	return r.row
+	a.row.Token, a.row.Version = a.token, a.token
+	return a.row
 }
 
 // mayTake implements [write.due] for takeSQL.
-func mayTake(c entry, r reply) bool {
-	return r.row.Owner == c.owner || r.row.Owner != "" && r.row.Left == 0
+func mayTake(c entry, a attempt) bool {
+	return a.row.Owner == c.owner || a.row.Owner != "" && a.row.Left == 0
 }
 
-func (s *Store) pass(ctx context.Context, c store.Claim) (store.Lease, error) {
+func (s *Store) handOff(ctx context.Context, c store.Claim) (store.Lease, error) {
 	s.pool.Released(store.Claim{Name: c.Name, Owner: c.Predecessor}) // the response may get lost; if the lease stays, its renewal says so
-	r, err := s.passes.do(ctx, entryOf(c))
+	a, err := s.handoffs.do(ctx, entryOf(c))
 	switch {
 	case err != nil:
 		return store.Lease{}, err
-	case !r.chosen:
+	case !a.chosen:
 		return store.Lease{}, &store.HeldError{Lease: store.Lease{Name: c.Name}}
 	}
-	return s.granted(c, r), nil
+	return s.granted(c, a), nil
 }
 
 // getInLine updates the next-waiter row after a refusal. It returns false if the claim should be next, but the row has
@@ -133,20 +136,20 @@ func (s *Store) getInLine(ctx context.Context, c store.Claim, d store.Decision, 
 		_, _ = s.laters.do(ctx, entry{name: c.Place(), ttl: d.Refusal.Again})
 		return true
 	}
-	r, err := s.nexts.do(ctx, entry{name: c.Place(), owner: c.Owner, other: seen.Owner, waited: c.Waited, ttl: d.Place.Left})
+	a, err := s.nexts.do(ctx, entry{name: c.Place(), owner: c.Owner, other: seen.Owner, waited: c.Waited, ttl: d.Place.Left})
 	if err != nil {
 		d.Refusal.Again = 0 // without a next-waiter row, it must not poll slowly
 	}
-	return err != nil || r.row.Owner == c.Owner
+	return err != nil || a.row.Owner == c.Owner
 }
 
 // isUnchanged implements [write.due] for nextSQL.
-func isUnchanged(c entry, r reply) bool { return r.row.Owner == c.other }
+func isUnchanged(c entry, a attempt) bool { return a.row.Owner == c.other }
 
-// leavePlace deletes an owner's next-waiter row if a reply still shows it. If that fails, the row soon expires.
-func (s *Store) leavePlace(ctx context.Context, owner string, r reply) {
-	if r.place.Owner == owner {
-		_, _ = s.releases.operation.Do(ctx, entry{name: r.place.Name, owner: owner})
+// leaveLine deletes an owner's next-waiter row if an attempt still shows it. If that fails, the row soon expires.
+func (s *Store) leaveLine(ctx context.Context, owner string, a attempt) {
+	if a.nextWaiter.Owner == owner {
+		_, _ = s.releases.operation.Do(ctx, entry{name: a.nextWaiter.Name, owner: owner})
 	}
 }
 

@@ -35,13 +35,13 @@ func (s *Store) ExecuteSQL() string { return frequentBlocks(s.table)[0].execute 
 
 // UseLists makes a Store use the list form of each batch even for a single claim.
 func (s *Store) UseLists() {
-	batches := []*batch{&s.renewals, &s.lockedRenewal, &s.get}
-	for _, w := range []*write{s.inserts, s.polls, s.turns, s.takeovers, s.passes, s.nexts, s.laters, s.releases, s.finishes} {
+	batches := []*batchText{&s.renewals, &s.lockedRenewal, &s.get}
+	for _, w := range []*write{s.inserts, s.polls, s.turns, s.takeovers, s.handoffs, s.nexts, s.laters, s.releases, s.finishes} {
 		batches = append(batches, &w.skipping, &w.waiting)
 	}
 	for _, t := range batches {
 		t.one = `@claims = NULL;
-		SET @claims = JSON_ARRAY(JSON_ARRAY(HEX(@name), IF(@place = CONCAT('leasehold/next/', @name), '', HEX(@place)),
+		SET @claims = JSON_ARRAY(JSON_ARRAY(HEX(@name), IF(@waiter_row = CONCAT('leasehold/next/', @name), '', HEX(@waiter_row)),
 			 HEX(@owner), HEX(@other), HEX(@note), @ttl, @waited)), ` + t.many
 	}
 }

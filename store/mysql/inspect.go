@@ -39,11 +39,11 @@ func (s *Store) Break(ctx context.Context, name, owner string) (store.Lease, err
 		if store.IsFinished(owner) {
 			build = releaseSQL
 		}
-		replies, err := s.send(ctx, sqlpool.Call{Op: "break", Cancel: true}, s.table.batch(build), broken)
-		if err != nil || !replies[0].chosen || replies[0].row.Left == 0 {
+		attempts, err := s.send(ctx, sqlpool.Call{Op: "break", Cancel: true}, s.table.batchText(build), broken)
+		if err != nil || !attempts[0].chosen || attempts[0].row.Left == 0 {
 			return store.Lease{}, err
 		}
-		return replies[0].row, nil
+		return attempts[0].row, nil
 	})
 }
 
@@ -82,12 +82,12 @@ func (s *Store) read(ctx context.Context, call sqlpool.Call, names []string) (ma
 		for i, name := range some {
 			claims[i].name = name
 		}
-		replies, err := hosts.Retry(func() ([]reply, error) { return s.send(ctx, call, s.get, claims...) })
+		attempts, err := hosts.Retry(func() ([]attempt, error) { return s.send(ctx, call, s.get, claims...) })
 		if err != nil {
 			return nil, err
 		}
-		for _, r := range replies {
-			rows[r.row.Name], rows[r.place.Name] = r.row, r.place
+		for _, r := range attempts {
+			rows[r.row.Name], rows[r.nextWaiter.Name] = r.row, r.nextWaiter
 		}
 	}
 	return rows, nil

@@ -28,18 +28,18 @@ func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result
 	if err != nil || len(valid) == 0 {
 		return results, err
 	}
-	renew := func(b batch, some ...int) (skipped []int, _ error) {
+	renew := func(b batchText, some ...int) (skipped []int, _ error) {
 		entries := make([]entry, len(some))
 		for n, i := range some {
 			entries[n] = entry{name: claims[i].Name, owner: claims[i].Owner, ttl: claims[i].TTL}
 		}
-		replies, err := hosts.Retry(func() ([]reply, error) {
+		attempts, err := hosts.Retry(func() ([]attempt, error) {
 			return s.send(ctx, sqlpool.Call{Op: "renew", Priority: sqlpool.Renewing}, b, entries...)
 		})
 		for n, i := range some {
 			if err != nil {
 				results[i].Err = err
-			} else if results[i] = replies[n].result("renew", entries[n]); errors.Is(results[i].Err, sqlpool.ErrLocked) {
+			} else if results[i] = attempts[n].result("renew", entries[n]); errors.Is(results[i].Err, sqlpool.ErrLocked) {
 				skipped = append(skipped, i)
 			}
 		}
@@ -72,12 +72,12 @@ func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result
 	return sqlpool.Results(results, valid)
 }
 
-// result turns a reply into the result of a renewal, release or finish.
-func (r reply) result(op string, c entry) store.Result {
-	if !r.chosen && isOwner(c, r) { // even if the row has expired, the session that has locked it may be renewing it
+// result turns an attempt into the result of a renewal, release or finish.
+func (a attempt) result(op string, c entry) store.Result {
+	if !a.chosen && isOwner(c, a) { // even if the row has expired, the session that has locked it may be renewing it
 		return store.Result{Err: locked(op)}
 	}
-	return store.Result{Lease: r.row, Err: store.Lost(c.key(), r.row)}
+	return store.Result{Lease: a.row, Err: store.Lost(c.key(), a.row)}
 }
 
 // Release implements [store.Store]. It takes one round trip.
@@ -87,8 +87,8 @@ func (s *Store) Release(ctx context.Context, claims []store.Claim) ([]store.Resu
 		return nil, err
 	}
 	sqlpool.Each(valid, store.MaxBatch, func(i int) {
-		r, err := s.releases.operation.Do(ctx, s.beginRelease(claims[i]))
-		results[i] = s.resumeRelease(ctx, claims[i], r, err)
+		a, err := s.releases.operation.Do(ctx, s.beginRelease(claims[i]))
+		results[i] = s.resumeRelease(ctx, claims[i], a, err)
 	})
 	return sqlpool.Results(results, valid)
 }
@@ -104,12 +104,12 @@ func (s *Store) beginRelease(c store.Claim) entry {
 func releaseEntry(c store.Claim) entry { return entry{name: c.Name, owner: c.Owner} }
 
 // resumeRelease continues a release after its batched statement.
-func (s *Store) resumeRelease(ctx context.Context, c store.Claim, r reply, err error) store.Result {
-	if r, err = s.releases.resume(ctx, releaseEntry(c), r, err); err != nil {
+func (s *Store) resumeRelease(ctx context.Context, c store.Claim, a attempt, err error) store.Result {
+	if a, err = s.releases.resume(ctx, releaseEntry(c), a, err); err != nil {
 		return store.Result{Err: err}
 	}
-	s.leavePlace(ctx, c.Owner, r)
-	return r.result("release", releaseEntry(c))
+	s.leaveLine(ctx, c.Owner, a)
+	return a.result("release", releaseEntry(c))
 }
 
 // Finish implements [store.Finisher]. It takes one round trip.
@@ -120,19 +120,19 @@ func (s *Store) Finish(ctx context.Context, c store.Claim, hold time.Duration) (
 	s.hosts.AllowCommits()
 	finish := entry{name: c.Name, owner: c.Owner, other: store.FinishedOwner(c.Owner), ttl: hold}
 	s.pool.Released(c)
-	r, err := s.finishes.do(ctx, finish)
+	a, err := s.finishes.do(ctx, finish)
 	if err == nil {
-		s.leavePlace(ctx, c.Owner, r)
+		s.leaveLine(ctx, c.Owner, a)
 	}
-	if err != nil || isFinished(finish, r) {
-		return r.row, err
+	if err != nil || isFinished(finish, a) {
+		return a.row, err
 	}
-	result := r.result("finish", finish)
+	result := a.result("finish", finish)
 	return result.Lease, result.Err
 }
 
 // isFinished reports whether this call of Finish, or an earlier attempt, has finished the row.
-func isFinished(c entry, r reply) bool { return r.row.Owner == c.other && r.row.Left > 0 }
+func isFinished(c entry, a attempt) bool { return a.row.Owner == c.other && a.row.Left > 0 }
 
 // isUnfinished implements [write.due] for finishSQL.
-func isUnfinished(c entry, r reply) bool { return isOwner(c, r) && !isFinished(c, r) }
+func isUnfinished(c entry, a attempt) bool { return isOwner(c, a) && !isFinished(c, a) }

@@ -149,9 +149,11 @@ func writeBesideLockedRows(t *testing.T, h *home, s *mysql.Store) {
 	require.NoError(t, err)
 }
 
-func TestLockedPlaceStopsNoGrantPassOrRelease(t *testing.T) { inBothForms(t, writeBesideALockedPlace) }
+func TestLockedWaiterRowStopsNoGrantHandoffOrRelease(t *testing.T) {
+	inBothForms(t, writeBesideALockedWaiterRow)
+}
 
-func writeBesideALockedPlace(t *testing.T, h *home, s *mysql.Store) {
+func writeBesideALockedWaiterRow(t *testing.T, h *home, s *mysql.Store) {
 	waiter := claim("job")
 	waiter.Waits, waiter.Waited = true, time.Minute
 	h.ask(fmt.Sprintf("INSERT INTO leasehold_leases VALUES ('%s', '%s', '2020-01-01', '2020-01-01', '2020-01-02', NULL)", store.Place("job"), waiter.Owner))

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/startup"
+	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -116,7 +116,7 @@ UNION ALL SELECT CAST(CONCAT('the ', IF(index_name = 'PRIMARY', 'primary', 'uniq
 // EnsureSchema has had to wait: a server that is starting may refuse the right one, so it is tried twice more.
 func (s *Store) EnsureSchema(ctx context.Context) error {
 	s.hosts.AllowCommits()
-	return startup.Retry(ctx, s.server.EnsureSchema)
+	return servererr.AwaitStartup(ctx, s.server.EnsureSchema)
 }
 
 // examine reports whether both tables exist, and lists what is wrong with them.

@@ -14,24 +14,24 @@ type async = call.Async
 // newStarter returns the nonblocking forms of Acquire and Release (see package call). A call needs a goroutine only if
 // its first statement does not succeed outright.
 func (s *Store) newStarter() call.Starter {
-	acquire := &share.Route[reply, store.Lease]{
-		Settle: func(c store.Claim, r reply) (store.Lease, bool) {
-			if !r.grants(c) || r.place.Owner == c.Owner { // a next-waiter row that is left needs another statement
+	acquire := &share.Route[attempt, store.Lease]{
+		Settle: func(c store.Claim, a attempt) (store.Lease, bool) {
+			if !a.showsGrant(c) || a.nextWaiter.Owner == c.Owner { // a next-waiter row that is left needs another statement
 				return store.Lease{}, false
 			}
 			s.sweeper.Start(s.sweep)
 			s.watch.Forget(c)
-			return s.granted(c, r), true
+			return s.granted(c, a), true
 		},
 		Resume: s.resumeAcquire,
 	}
-	release := &share.Route[reply, []store.Result]{
-		Settle: func(c store.Claim, r reply) ([]store.Result, bool) {
-			result := r.result("release", releaseEntry(c))
-			return []store.Result{result}, result.Err == nil && r.place.Owner != c.Owner
+	release := &share.Route[attempt, []store.Result]{
+		Settle: func(c store.Claim, a attempt) ([]store.Result, bool) {
+			result := a.result("release", releaseEntry(c))
+			return []store.Result{result}, result.Err == nil && a.nextWaiter.Owner != c.Owner
 		},
-		Resume: func(ctx context.Context, c store.Claim, r reply, err error) ([]store.Result, error) {
-			return sqlpool.Results([]store.Result{s.resumeRelease(ctx, c, r, err)}, []int{0})
+		Resume: func(ctx context.Context, c store.Claim, a attempt, err error) ([]store.Result, error) {
+			return sqlpool.Results([]store.Result{s.resumeRelease(ctx, c, a, err)}, []int{0})
 		},
 	}
 	return share.NewStarter(s,

@@ -48,9 +48,9 @@ SET NAMES utf8mb4, autocommit = 1, completion_type = 'NO_CHAIN', sql_mode = 'STR
 	forUpdate = ` FOR UPDATE /*!80000 OF l */ ` // MySQL cannot lock the claims, and MariaDB has no OF
 	packedRow = `CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata))`
 
-	// rowAndPlace finds the lease's row and the next-waiter row of a single claim. An outer join would need a table of
+	// rowAndNextWaiter finds the lease's row and the next-waiter row of a single claim. An outer join would need a table of
 	// claims, so the caller aggregates the two rows instead.
-	rowAndPlace = ` FORCE INDEX (PRIMARY) WHERE name IN (@name, @place)`
+	rowAndNextWaiter = ` FORCE INDEX (PRIMARY) WHERE name IN (@name, @waiter_row)`
 )
 
 // The following fragments are used by several batches.
@@ -79,43 +79,43 @@ func ifChosen(statements string) string {
 	return ` /*M! IF @chosen IS NOT NULL THEN */ ` + statements + ` /*M! END IF; */ `
 }
 
-// withPlaces reads the claims' rows and their next-waiter rows. It takes no locks, so it never waits.
-func (f form) withPlaces() string {
+// withNextWaiters reads the claims' rows and their next-waiter rows. It takes no locks, so it never waits.
+func (f form) withNextWaiters() string {
 	if f.single {
-		return `{table} AS l` + rowAndPlace
+		return `{table} AS l` + rowAndNextWaiter
 	}
 	return f.claims + ` LEFT JOIN {table} AS l FORCE INDEX (PRIMARY) ON l.name = ` + f.name + `
-	LEFT JOIN {table} AS p FORCE INDEX (PRIMARY) ON p.name = ` + f.place
+	LEFT JOIN {table} AS p FORCE INDEX (PRIMARY) ON p.name = ` + f.nextWaiter
 }
 
-// packed encodes the rows of withPlaces for [request.unpack]. It uses JSON, because MariaDB would create a temporary
+// packed encodes the rows of withNextWaiters for [request.unpack]. It uses JSON, because MariaDB would create a temporary
 // file for each GROUP_CONCAT of such long strings.
 func (f form) packed() string {
 	if f.single {
 		row := func(key string) string { return `IFNULL(MAX(IF(name = ` + key + `, ` + packedRow + `, NULL)), '')` }
-		return `JSON_OBJECT('1', CONCAT(` + row(`@name`) + `, '|', ` + row(`@place`) + `))`
+		return `JSON_OBJECT('1', CONCAT(` + row(`@name`) + `, '|', ` + row(`@waiter_row`) + `))`
 	}
 	return `JSON_OBJECTAGG(c.i, CONCAT(` + packedRow + `, '|', CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires)))`
 }
 
 func (f form) readRows() string {
-	return `SELECT ` + f.packed() + ` INTO @rows FROM ` + f.withPlaces() + `;`
+	return `SELECT ` + f.packed() + ` INTO @rows FROM ` + f.withNextWaiters() + `;`
 }
 
 // The following batches grant locks.
 
 // reserved is true if the next-waiter row p belongs to another owner that has waited longer.
 func (f form) reserved() string {
-	return `{live place} AND p.owner <> ` + f.owner + ` AND p.acquired <= UTC_TIMESTAMP(6) - INTERVAL ` + f.waited + ` MICROSECOND`
+	return `{live waiter} AND p.owner <> ` + f.owner + ` AND p.acquired <= UTC_TIMESTAMP(6) - INTERVAL ` + f.waited + ` MICROSECOND`
 }
 
 // chooseFree chooses the claims whose name has no row and is not reserved.
 func (f form) chooseFree() string {
 	if f.single {
-		return `SELECT UTC_TIMESTAMP(6), IF(COUNT(*) = 0, 1, NULL) INTO @now, @chosen FROM {table} AS p` + rowAndPlace + `
+		return `SELECT UTC_TIMESTAMP(6), IF(COUNT(*) = 0, 1, NULL) INTO @now, @chosen FROM {table} AS p` + rowAndNextWaiter + `
 	AND (name = @name OR ` + f.reserved() + `);`
 	}
-	return `SELECT UTC_TIMESTAMP(6), ` + f.numbers + ` INTO @now, @chosen FROM ` + f.withPlaces() + `
+	return `SELECT UTC_TIMESTAMP(6), ` + f.numbers + ` INTO @now, @chosen FROM ` + f.withNextWaiters() + `
 	WHERE l.name IS NULL AND (` + f.reserved() + `) IS NOT TRUE;`
 }
 
@@ -156,11 +156,11 @@ func insertSQL(f form) string {
 // turnSQL is like insertSQL, for claims that have been waiting. It also deletes their next-waiter rows, unless those
 // are locked.
 func turnSQL(f form) string {
-	leavePlaces := `
-SELECT ` + f.numbers + ` INTO @placed FROM ` + f.claimedRows() + `
-	WHERE l.name = IF(` + f.isChosen + `, ` + f.place + `, NULL) AND ` + f.isOwn() + forUpdate + `SKIP LOCKED;
-DELETE l FROM ` + f.claimedRows() + ` WHERE l.name = IF(` + f.isPlaced + `, ` + f.place + `, NULL);`
-	return begin + f.chooseFree() + ifChosen(f.insertRows()+drawToken()+leavePlaces) + f.readRows() + commit + result
+	deleteNextWaiters := `
+SELECT ` + f.numbers + ` INTO @next_waiters FROM ` + f.claimedRows() + `
+	WHERE l.name = IF(` + f.isChosen + `, ` + f.nextWaiter + `, NULL) AND ` + f.isOwn() + forUpdate + `SKIP LOCKED;
+DELETE l FROM ` + f.claimedRows() + ` WHERE l.name = IF(` + f.isNextWaiter + `, ` + f.nextWaiter + `, NULL);`
+	return begin + f.chooseFree() + ifChosen(f.insertRows()+drawToken()+deleteNextWaiters) + f.readRows() + commit + result
 }
 
 // extended is the new expiry of a row. A request that was delayed must not shorten its own lease (the never-shorten
@@ -181,12 +181,12 @@ func takeSQL(f form) string {
 	return begin + f.choose(f.isOwn()+` OR l.expires <= UTC_TIMESTAMP(6)`) + readClock + ifChosen(f.replaceRows()+drawToken()) + f.readRows() + commit + result
 }
 
-// passSQL performs handoffs: it grants the names whose live row belongs to the claim's predecessor. The subquery locks
+// handoffSQL performs handoffs: it grants the names whose live row belongs to the claim's predecessor. The subquery locks
 // nothing.
-func passSQL(f form) string {
-	mayPass := `l.owner = ` + f.other + ` AND l.expires > UTC_TIMESTAMP(6)
-	AND (SELECT ` + f.reserved() + ` OR {live place} AND p.owner = ` + f.other + ` FROM {table} AS p FORCE INDEX (PRIMARY) WHERE p.name = ` + f.place + `) IS NOT TRUE`
-	return begin + f.choose(mayPass) + readClock + ifChosen(f.replaceRows()+drawToken()) + f.readRows() + commit + result
+func handoffSQL(f form) string {
+	mayHandOff := `l.owner = ` + f.other + ` AND l.expires > UTC_TIMESTAMP(6)
+	AND (SELECT ` + f.reserved() + ` OR {live waiter} AND p.owner = ` + f.other + ` FROM {table} AS p FORCE INDEX (PRIMARY) WHERE p.name = ` + f.nextWaiter + `) IS NOT TRUE`
+	return begin + f.choose(mayHandOff) + readClock + ifChosen(f.replaceRows()+drawToken()) + f.readRows() + commit + result
 }
 
 // nextSQL gives each claim its next-waiter row, provided that the row is still missing or still has the owner that the
@@ -216,7 +216,7 @@ UPDATE ` + f.claimedRows() + ` SET l.renewed = {now}, l.expires = ` + f.extended
 // releaseSQL deletes the claims' own rows, and returns them.
 func releaseSQL(f form) string {
 	return begin + f.choose(f.isOwn()) + `
-SELECT UTC_TIMESTAMP(6), ` + f.packed() + ` INTO @now, @rows FROM ` + f.withPlaces() + `;` + f.deleteOwn() + commit + result
+SELECT UTC_TIMESTAMP(6), ` + f.packed() + ` INTO @now, @rows FROM ` + f.withNextWaiters() + `;` + f.deleteOwn() + commit + result
 }
 
 func (f form) deleteOwn() string {
@@ -250,7 +250,7 @@ DELETE l FROM ` + f.claimedRows() + f.chosenKey() + `;` + commit + `SELECT @more
 
 // getSQL returns its rows in the format of a write that has chosen no claim.
 func getSQL(f form) string {
-	return `; SELECT UTC_TIMESTAMP(6), 0, NULL, ` + f.packed() + ` FROM ` + f.withPlaces()
+	return `; SELECT UTC_TIMESTAMP(6), 0, NULL, ` + f.packed() + ` FROM ` + f.withNextWaiters()
 }
 
 // pollSQL is getSQL for an Acquire, which a replica must never answer.
@@ -259,7 +259,7 @@ func pollSQL(f form) string { return primaryOnly + getSQL(f) }
 // lookSQL runs on any node. One statement returns the rows, the node's name and whether it is a replica, because the
 // node or its role could change between two statements.
 func lookSQL(f form) string {
-	return anyNode + `; SELECT ` + nodeName + `, NOT ` + writable + `, ` + f.packed() + ` FROM ` + f.withPlaces()
+	return anyNode + `; SELECT ` + nodeName + `, NOT ` + writable + `, ` + f.packed() + ` FROM ` + f.withNextWaiters()
 }
 
 const (

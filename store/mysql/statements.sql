@@ -4,7 +4,7 @@
 -- A claim is one caller's request for one name. A batch for one claim first sets its parameters, which are shown with
 -- example values:
 -- @name is the name of the lock.
--- @place is the name of its next-waiter row, which says who is next in line.
+-- @waiter_row is the name of its next-waiter row, which says who is next in line.
 -- @owner is the owner ID.
 -- @other is a second owner ID, if the batch's comment mentions it.
 -- @note is the metadata.
@@ -22,12 +22,12 @@
 -- =====================================================================================================================
 
 -- Lock: grant a name that has no row, unless another process has waited longer.
-SET @name = X'61', @place = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'', @ttl
-		= 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
+SET @name = X'61', @waiter_row = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'',
+		@ttl = 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
 		'0OFF', 'OFF0', 'OFFOFF')), 'OFF', 'read-only server'), wait_timeout = 1;
 /*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT UTC_TIMESTAMP(6), IF(COUNT(*) = 0, 1, NULL) INTO @now, @chosen FROM `shop`.`leasehold_leases` AS p FORCE INDEX
-		(PRIMARY) WHERE name IN (@name, @place)
+		(PRIMARY) WHERE name IN (@name, @waiter_row)
 	AND (name = @name OR TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), p.expires) BETWEEN 1 AND 4400000 AND p.owner <>
 		(@owner) AND p.acquired <= UTC_TIMESTAMP(6) - INTERVAL @waited MICROSECOND);
 /*M! IF @chosen IS NOT NULL THEN */
@@ -45,29 +45,29 @@ DELETE FROM `shop`.`leasehold_leases_tokens` WHERE token = TIMESTAMPDIFF(MICROSE
 DELETE FROM `shop`.`leasehold_leases_tokens` WHERE token = LAST_INSERT_ID() AND slot = CONNECTION_ID();
 /*M! END IF; */
 SELECT JSON_OBJECT('1', CONCAT(IFNULL(MAX(IF(name = @name, CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed,
-		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @place, CONCAT_WS(',', HEX(l.owner), l.acquired,
-		l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE INDEX
-		(PRIMARY) WHERE name IN (@name, @place);
+		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @waiter_row, CONCAT_WS(',', HEX(l.owner),
+		l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE
+		INDEX (PRIMARY) WHERE name IN (@name, @waiter_row);
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
 
 -- Read a name's row and its next-waiter row. Waiting processes poll with this batch.
-SET @name = X'61', @place = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'', @ttl
-		= 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
+SET @name = X'61', @waiter_row = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'',
+		@ttl = 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
 		'0OFF', 'OFF0', 'OFFOFF')), 'OFF', 'read-only server');
 SELECT UTC_TIMESTAMP(6), 0, NULL, JSON_OBJECT('1', CONCAT(IFNULL(MAX(IF(name = @name, CONCAT_WS(',', HEX(l.owner),
-		l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @place, CONCAT_WS(',',
+		l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @waiter_row, CONCAT_WS(',',
 		HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) FROM `shop`.`leasehold_leases` AS l
-		FORCE INDEX (PRIMARY) WHERE name IN (@name, @place);
+		FORCE INDEX (PRIMARY) WHERE name IN (@name, @waiter_row);
 
 -- Grant a name to a claim that has waited, and delete its next-waiter row.
-SET @name = X'61', @place = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'', @ttl
-		= 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
+SET @name = X'61', @waiter_row = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'',
+		@ttl = 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
 		'0OFF', 'OFF0', 'OFFOFF')), 'OFF', 'read-only server'), wait_timeout = 1;
 /*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT UTC_TIMESTAMP(6), IF(COUNT(*) = 0, 1, NULL) INTO @now, @chosen FROM `shop`.`leasehold_leases` AS p FORCE INDEX
-		(PRIMARY) WHERE name IN (@name, @place)
+		(PRIMARY) WHERE name IN (@name, @waiter_row)
 	AND (name = @name OR TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), p.expires) BETWEEN 1 AND 4400000 AND p.owner <>
 		(@owner) AND p.acquired <= UTC_TIMESTAMP(6) - INTERVAL @waited MICROSECOND);
 /*M! IF @chosen IS NOT NULL THEN */
@@ -83,21 +83,22 @@ INSERT INTO `shop`.`leasehold_leases_tokens` (token, slot) /*M! VALUES (NULL, CO
 DELETE FROM `shop`.`leasehold_leases_tokens` WHERE token = TIMESTAMPDIFF(MICROSECOND, '1970-01-01', @now) AND slot =
 		CONNECTION_ID();
 DELETE FROM `shop`.`leasehold_leases_tokens` WHERE token = LAST_INSERT_ID() AND slot = CONNECTION_ID();
-SELECT IF(COUNT(*) > 0, 1, NULL) INTO @placed FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY)
-	WHERE l.name = IF((@chosen), @place, NULL) AND l.owner = (@owner) FOR UPDATE /*!80000 OF l */ SKIP LOCKED;
-DELETE l FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name = IF((@placed), @place, NULL);
+SELECT IF(COUNT(*) > 0, 1, NULL) INTO @next_waiters FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY)
+	WHERE l.name = IF((@chosen), @waiter_row, NULL) AND l.owner = (@owner) FOR UPDATE /*!80000 OF l */ SKIP LOCKED;
+DELETE l FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name = IF((@next_waiters), @waiter_row,
+		NULL);
 /*M! END IF; */
 SELECT JSON_OBJECT('1', CONCAT(IFNULL(MAX(IF(name = @name, CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed,
-		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @place, CONCAT_WS(',', HEX(l.owner), l.acquired,
-		l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE INDEX
-		(PRIMARY) WHERE name IN (@name, @place);
+		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @waiter_row, CONCAT_WS(',', HEX(l.owner),
+		l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE
+		INDEX (PRIMARY) WHERE name IN (@name, @waiter_row);
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
 
 -- Take over an expired row, or extend the claim's own.
-SET @name = X'61', @place = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'', @ttl
-		= 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
+SET @name = X'61', @waiter_row = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'',
+		@ttl = 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
 		'0OFF', 'OFF0', 'OFFOFF')), 'OFF', 'read-only server'), wait_timeout = 1;
 /*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT IF(COUNT(*) > 0, 1, NULL) INTO @chosen FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name =
@@ -119,16 +120,16 @@ DELETE FROM `shop`.`leasehold_leases_tokens` WHERE token = TIMESTAMPDIFF(MICROSE
 DELETE FROM `shop`.`leasehold_leases_tokens` WHERE token = LAST_INSERT_ID() AND slot = CONNECTION_ID();
 /*M! END IF; */
 SELECT JSON_OBJECT('1', CONCAT(IFNULL(MAX(IF(name = @name, CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed,
-		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @place, CONCAT_WS(',', HEX(l.owner), l.acquired,
-		l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE INDEX
-		(PRIMARY) WHERE name IN (@name, @place);
+		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @waiter_row, CONCAT_WS(',', HEX(l.owner),
+		l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE
+		INDEX (PRIMARY) WHERE name IN (@name, @waiter_row);
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
 
 -- Handoff: give the live row of @other to a new owner.
-SET @name = X'61', @place = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'', @ttl
-		= 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
+SET @name = X'61', @waiter_row = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'',
+		@ttl = 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
 		'0OFF', 'OFF0', 'OFFOFF')), 'OFF', 'read-only server'), wait_timeout = 1;
 /*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT IF(COUNT(*) > 0, 1, NULL) INTO @chosen FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name =
@@ -136,7 +137,7 @@ SELECT IF(COUNT(*) > 0, 1, NULL) INTO @chosen FROM `shop`.`leasehold_leases` AS 
 	AND (SELECT TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), p.expires) BETWEEN 1 AND 4400000 AND p.owner <> (@owner) AND
 		p.acquired <= UTC_TIMESTAMP(6) - INTERVAL @waited MICROSECOND OR TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6),
 		p.expires) BETWEEN 1 AND 4400000 AND p.owner = (@other) FROM `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY)
-		WHERE p.name = @place) IS NOT TRUE) FOR UPDATE /*!80000 OF l */ SKIP LOCKED;
+		WHERE p.name = @waiter_row) IS NOT TRUE) FOR UPDATE /*!80000 OF l */ SKIP LOCKED;
 SET @now = UTC_TIMESTAMP(6);
 /*M! IF @chosen IS NOT NULL THEN */ UPDATE `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) SET l.acquired =
 		IF(l.owner = (@owner) AND l.expires > CAST(@now AS DATETIME(6)), l.acquired, CAST(@now AS DATETIME(6))), l.renewed =
@@ -154,16 +155,16 @@ DELETE FROM `shop`.`leasehold_leases_tokens` WHERE token = TIMESTAMPDIFF(MICROSE
 DELETE FROM `shop`.`leasehold_leases_tokens` WHERE token = LAST_INSERT_ID() AND slot = CONNECTION_ID();
 /*M! END IF; */
 SELECT JSON_OBJECT('1', CONCAT(IFNULL(MAX(IF(name = @name, CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed,
-		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @place, CONCAT_WS(',', HEX(l.owner), l.acquired,
-		l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE INDEX
-		(PRIMARY) WHERE name IN (@name, @place);
+		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @waiter_row, CONCAT_WS(',', HEX(l.owner),
+		l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE
+		INDEX (PRIMARY) WHERE name IN (@name, @waiter_row);
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
 
 -- Take or renew the next-waiter row @name, if it is missing or still belongs to @other.
-SET @name = X'61', @place = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'', @ttl
-		= 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
+SET @name = X'61', @waiter_row = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'',
+		@ttl = 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
 		'0OFF', 'OFF0', 'OFFOFF')), 'OFF', 'read-only server'), wait_timeout = 1;
 /*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT IF(COUNT(*) > 0, 1, NULL) INTO @chosen FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name =
@@ -176,16 +177,16 @@ INSERT INTO `shop`.`leasehold_leases` (name, owner, acquired, renewed, expires) 
 		DATETIME(6)) - INTERVAL @waited MICROSECOND, @now, CAST(@now AS DATETIME(6)) + INTERVAL @ttl MICROSECOND
 	FROM DUAL WHERE @other = '' ON DUPLICATE KEY UPDATE name = `shop`.`leasehold_leases`.name;
 SELECT JSON_OBJECT('1', CONCAT(IFNULL(MAX(IF(name = @name, CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed,
-		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @place, CONCAT_WS(',', HEX(l.owner), l.acquired,
-		l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE INDEX
-		(PRIMARY) WHERE name IN (@name, @place);
+		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @waiter_row, CONCAT_WS(',', HEX(l.owner),
+		l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE
+		INDEX (PRIMARY) WHERE name IN (@name, @waiter_row);
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
 
 -- Record in the next-waiter row @name that another waiter polls again after @ttl.
-SET @name = X'61', @place = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'', @ttl
-		= 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
+SET @name = X'61', @waiter_row = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'',
+		@ttl = 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
 		'0OFF', 'OFF0', 'OFFOFF')), 'OFF', 'read-only server'), wait_timeout = 1;
 /*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT IF(COUNT(*) > 0, 1, NULL) INTO @chosen FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name =
@@ -194,16 +195,16 @@ SET @now = UTC_TIMESTAMP(6);
 UPDATE `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) SET l.renewed = CAST(@now AS DATETIME(6)) + INTERVAL @ttl
 		MICROSECOND WHERE l.name = IF((@chosen), (@name), NULL);
 SELECT JSON_OBJECT('1', CONCAT(IFNULL(MAX(IF(name = @name, CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed,
-		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @place, CONCAT_WS(',', HEX(l.owner), l.acquired,
-		l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE INDEX
-		(PRIMARY) WHERE name IN (@name, @place);
+		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @waiter_row, CONCAT_WS(',', HEX(l.owner),
+		l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE
+		INDEX (PRIMARY) WHERE name IN (@name, @waiter_row);
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
 
 -- Renew a lease.
-SET @name = X'61', @place = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'', @ttl
-		= 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
+SET @name = X'61', @waiter_row = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'',
+		@ttl = 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
 		'0OFF', 'OFF0', 'OFFOFF')), 'OFF', 'read-only server'), wait_timeout = 1;
 /*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT IF(COUNT(*) > 0, 1, NULL) INTO @chosen FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name =
@@ -214,24 +215,24 @@ UPDATE `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) SET l.renewed = CAST
 		DATETIME(6)) + INTERVAL 2 * @ttl MICROSECOND, l.expires, CAST(@now AS DATETIME(6)) + INTERVAL @ttl MICROSECOND) WHERE
 		l.name = IF((@chosen), (@name), NULL) AND l.expires > CAST(@now AS DATETIME(6));
 SELECT JSON_OBJECT('1', CONCAT(IFNULL(MAX(IF(name = @name, CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed,
-		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @place, CONCAT_WS(',', HEX(l.owner), l.acquired,
-		l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE INDEX
-		(PRIMARY) WHERE name IN (@name, @place);
+		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @waiter_row, CONCAT_WS(',', HEX(l.owner),
+		l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE
+		INDEX (PRIMARY) WHERE name IN (@name, @waiter_row);
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
 
 -- Unlock.
-SET @name = X'61', @place = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'', @ttl
-		= 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
+SET @name = X'61', @waiter_row = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'',
+		@ttl = 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
 		'0OFF', 'OFF0', 'OFFOFF')), 'OFF', 'read-only server'), wait_timeout = 1;
 /*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT IF(COUNT(*) > 0, 1, NULL) INTO @chosen FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name =
 		(@name) AND (l.owner = (@owner)) FOR UPDATE /*!80000 OF l */ SKIP LOCKED;
 SELECT UTC_TIMESTAMP(6), JSON_OBJECT('1', CONCAT(IFNULL(MAX(IF(name = @name, CONCAT_WS(',', HEX(l.owner), l.acquired,
-		l.renewed, l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @place, CONCAT_WS(',', HEX(l.owner),
-		l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @now, @rows FROM `shop`.`leasehold_leases` AS l
-		FORCE INDEX (PRIMARY) WHERE name IN (@name, @place);
+		l.renewed, l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @waiter_row, CONCAT_WS(',',
+		HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @now, @rows FROM
+		`shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE name IN (@name, @waiter_row);
 DELETE l FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name = IF((@chosen), (@name), NULL) AND
 		l.owner = (@owner);
 COMMIT;
@@ -239,8 +240,8 @@ SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
 
 -- Unlock with the minimum hold @ttl: give the row to @other, which marks it as finished.
-SET @name = X'61', @place = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'', @ttl
-		= 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
+SET @name = X'61', @waiter_row = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'',
+		@ttl = 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
 		'0OFF', 'OFF0', 'OFFOFF')), 'OFF', 'read-only server'), wait_timeout = 1;
 /*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT IF(COUNT(*) > 0, 1, NULL) INTO @chosen FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name =
@@ -252,9 +253,9 @@ UPDATE `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) SET l.owner = (@othe
 		IF((@chosen), (@name), NULL) AND l.expires > CAST(@now AS DATETIME(6)) AND l.acquired + INTERVAL @ttl MICROSECOND >
 		CAST(@now AS DATETIME(6));
 SELECT JSON_OBJECT('1', CONCAT(IFNULL(MAX(IF(name = @name, CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed,
-		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @place, CONCAT_WS(',', HEX(l.owner), l.acquired,
-		l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE INDEX
-		(PRIMARY) WHERE name IN (@name, @place);
+		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @waiter_row, CONCAT_WS(',', HEX(l.owner),
+		l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE
+		INDEX (PRIMARY) WHERE name IN (@name, @waiter_row);
 DELETE l FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name = IF((@chosen), (@name), NULL) AND
 		l.owner = (@owner);
 COMMIT;
@@ -262,17 +263,17 @@ SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
 
 -- Confirm a lease on a replica.
-SET @name = X'61', @place = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'', @ttl
-		= 30000000, @waited = 0, @chosen = NULL;
+SET @name = X'61', @waiter_row = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'',
+		@ttl = 30000000, @waited = 0, @chosen = NULL;
 SELECT CONCAT(@@hostname, ':', @@port, ' with server_id ', @@server_id), NOT (CONCAT(@@global.read_only,
 		@@global.innodb_read_only) IN ('00', '0OFF', 'OFF0', 'OFFOFF')), JSON_OBJECT('1', CONCAT(IFNULL(MAX(IF(name = @name,
 		CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name
-		= @place, CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) FROM
-		`shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE name IN (@name, @place);
+		= @waiter_row, CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) FROM
+		`shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE name IN (@name, @waiter_row);
 
 -- Break a lock: give its row to @other.
-SET @name = X'61', @place = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'', @ttl
-		= 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
+SET @name = X'61', @waiter_row = X'6c65617365686f6c642f6e6578742f61', @owner = X'7765622f31', @other = X'', @note = X'',
+		@ttl = 30000000, @waited = 0, sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00',
 		'0OFF', 'OFF0', 'OFFOFF')), 'OFF', 'read-only server'), wait_timeout = 1;
 /*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT IF(COUNT(*) > 0, 1, NULL) INTO @chosen FROM `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name =
@@ -280,22 +281,22 @@ SELECT IF(COUNT(*) > 0, 1, NULL) INTO @chosen FROM `shop`.`leasehold_leases` AS 
 UPDATE `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) SET l.owner = (@other) WHERE l.name = IF((@chosen), (@name),
 		NULL) AND l.expires > CAST(@now AS DATETIME(6));
 SELECT JSON_OBJECT('1', CONCAT(IFNULL(MAX(IF(name = @name, CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed,
-		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @place, CONCAT_WS(',', HEX(l.owner), l.acquired,
-		l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE INDEX
-		(PRIMARY) WHERE name IN (@name, @place);
+		l.expires, HEX(l.metadata)), NULL)), ''), '|', IFNULL(MAX(IF(name = @waiter_row, CONCAT_WS(',', HEX(l.owner),
+		l.acquired, l.renewed, l.expires, HEX(l.metadata)), NULL)), ''))) INTO @rows FROM `shop`.`leasehold_leases` AS l FORCE
+		INDEX (PRIMARY) WHERE name IN (@name, @waiter_row);
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
 
 -- Outside a cluster, a MariaDB session prepares the block of Lock or Unlock once, and then executes it in the block's
 -- place.
-PREPARE leasehold_acquire_afa5ae759b856b85 FROM _utf8mb4 '<BEGIN NOT ATOMIC ... END>';
-EXECUTE leasehold_acquire_afa5ae759b856b85;
+PREPARE leasehold_acquire_54f61bc56dd5a6b2 FROM _utf8mb4 '<BEGIN NOT ATOMIC ... END>';
+EXECUTE leasehold_acquire_54f61bc56dd5a6b2;
 
 -- Outside a cluster, a MariaDB session prepares the block of Lock or Unlock once, and then executes it in the block's
 -- place.
-PREPARE leasehold_release_d481eac499f3b9ea FROM _utf8mb4 '<BEGIN NOT ATOMIC ... END>';
-EXECUTE leasehold_release_d481eac499f3b9ea;
+PREPARE leasehold_release_d5dae09b30787803 FROM _utf8mb4 '<BEGIN NOT ATOMIC ... END>';
+EXECUTE leasehold_release_d5dae09b30787803;
 
 -- =====================================================================================================================
 -- Batches for several claims
@@ -307,10 +308,10 @@ SET @claims = '[["61","","7765622f31","","",30000000,0],["62","","7765622f32",""
 		'read-only server'), wait_timeout = 1;
 /*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT UTC_TIMESTAMP(6), GROUP_CONCAT(c.i) INTO @now, @chosen FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY,
-		name VARBINARY(1200) PATH '$[0]', place VARBINARY(1200) PATH '$[1]', owner VARBINARY(768) PATH '$[2]', waited BIGINT
-		PATH '$[6]')) AS c LEFT JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
-	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.place = '',
-		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place))
+		name VARBINARY(1200) PATH '$[0]', waiter_row VARBINARY(1200) PATH '$[1]', owner VARBINARY(768) PATH '$[2]', waited
+		BIGINT PATH '$[6]')) AS c LEFT JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
+	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.waiter_row = '',
+		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.waiter_row))
 	WHERE l.name IS NULL AND (TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), p.expires) BETWEEN 1 AND 4400000 AND p.owner <>
 		UNHEX(c.owner) AND p.acquired <= UTC_TIMESTAMP(6) - INTERVAL c.waited MICROSECOND) IS NOT TRUE;
 /*M! IF @chosen IS NOT NULL THEN */
@@ -331,10 +332,10 @@ DELETE FROM `shop`.`leasehold_leases_tokens` WHERE token = LAST_INSERT_ID() AND 
 /*M! END IF; */
 SELECT JSON_OBJECTAGG(c.i, CONCAT(CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), '|',
 		CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires))) INTO @rows FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i
-		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', place VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
+		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', waiter_row VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
 		`shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
-	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.place = '',
-		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place));
+	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.waiter_row = '',
+		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.waiter_row));
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
@@ -345,10 +346,10 @@ SET @claims = '[["61","","7765622f31","","",30000000,0],["62","","7765622f32",""
 		'read-only server');
 SELECT UTC_TIMESTAMP(6), 0, NULL, JSON_OBJECTAGG(c.i, CONCAT(CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed,
 		l.expires, HEX(l.metadata)), '|', CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires))) FROM
-		JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', place VARBINARY(1200) PATH
-		'$[1]')) AS c LEFT JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
-	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.place = '',
-		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place));
+		JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', waiter_row VARBINARY(1200)
+		PATH '$[1]')) AS c LEFT JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
+	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.waiter_row = '',
+		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.waiter_row));
 
 -- Grant a name to a claim that has waited, and delete its next-waiter row.
 SET @claims = '[["61","","7765622f31","","",30000000,0],["62","","7765622f32","","",30000000,0]]', sql_safe_updates =
@@ -356,10 +357,10 @@ SET @claims = '[["61","","7765622f31","","",30000000,0],["62","","7765622f32",""
 		'read-only server'), wait_timeout = 1;
 /*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT UTC_TIMESTAMP(6), GROUP_CONCAT(c.i) INTO @now, @chosen FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY,
-		name VARBINARY(1200) PATH '$[0]', place VARBINARY(1200) PATH '$[1]', owner VARBINARY(768) PATH '$[2]', waited BIGINT
-		PATH '$[6]')) AS c LEFT JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
-	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.place = '',
-		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place))
+		name VARBINARY(1200) PATH '$[0]', waiter_row VARBINARY(1200) PATH '$[1]', owner VARBINARY(768) PATH '$[2]', waited
+		BIGINT PATH '$[6]')) AS c LEFT JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
+	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.waiter_row = '',
+		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.waiter_row))
 	WHERE l.name IS NULL AND (TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), p.expires) BETWEEN 1 AND 4400000 AND p.owner <>
 		UNHEX(c.owner) AND p.acquired <= UTC_TIMESTAMP(6) - INTERVAL c.waited MICROSECOND) IS NOT TRUE;
 /*M! IF @chosen IS NOT NULL THEN */
@@ -377,22 +378,22 @@ INSERT INTO `shop`.`leasehold_leases_tokens` (token, slot) /*M! VALUES (NULL, CO
 DELETE FROM `shop`.`leasehold_leases_tokens` WHERE token = TIMESTAMPDIFF(MICROSECOND, '1970-01-01', @now) AND slot =
 		CONNECTION_ID();
 DELETE FROM `shop`.`leasehold_leases_tokens` WHERE token = LAST_INSERT_ID() AND slot = CONNECTION_ID();
-SELECT GROUP_CONCAT(c.i) INTO @placed FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200)
-		PATH '$[0]', place VARBINARY(1200) PATH '$[1]', owner VARBINARY(768) PATH '$[2]')) AS c STRAIGHT_JOIN
-		`shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY)
-	WHERE l.name = IF(FIND_IN_SET(c.i, @chosen), IF(c.place = '', CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)),
-		UNHEX(c.place)), NULL) AND l.owner = UNHEX(c.owner) FOR UPDATE /*!80000 OF l */ SKIP LOCKED;
-DELETE l FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', place
+SELECT GROUP_CONCAT(c.i) INTO @next_waiters FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name
+		VARBINARY(1200) PATH '$[0]', waiter_row VARBINARY(1200) PATH '$[1]', owner VARBINARY(768) PATH '$[2]')) AS c
+		STRAIGHT_JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY)
+	WHERE l.name = IF(FIND_IN_SET(c.i, @chosen), IF(c.waiter_row = '', CONCAT(X'6c65617365686f6c642f6e6578742f',
+		UNHEX(c.name)), UNHEX(c.waiter_row)), NULL) AND l.owner = UNHEX(c.owner) FOR UPDATE /*!80000 OF l */ SKIP LOCKED;
+DELETE l FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', waiter_row
 		VARBINARY(1200) PATH '$[1]')) AS c STRAIGHT_JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name =
-		IF(FIND_IN_SET(c.i, @placed), IF(c.place = '', CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)),
-		UNHEX(c.place)), NULL);
+		IF(FIND_IN_SET(c.i, @next_waiters), IF(c.waiter_row = '', CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)),
+		UNHEX(c.waiter_row)), NULL);
 /*M! END IF; */
 SELECT JSON_OBJECTAGG(c.i, CONCAT(CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), '|',
 		CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires))) INTO @rows FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i
-		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', place VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
+		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', waiter_row VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
 		`shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
-	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.place = '',
-		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place));
+	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.waiter_row = '',
+		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.waiter_row));
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
@@ -426,10 +427,10 @@ DELETE FROM `shop`.`leasehold_leases_tokens` WHERE token = LAST_INSERT_ID() AND 
 /*M! END IF; */
 SELECT JSON_OBJECTAGG(c.i, CONCAT(CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), '|',
 		CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires))) INTO @rows FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i
-		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', place VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
+		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', waiter_row VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
 		`shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
-	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.place = '',
-		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place));
+	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.waiter_row = '',
+		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.waiter_row));
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
@@ -440,14 +441,14 @@ SET @claims = '[["61","","7765622f31","","",30000000,0],["62","","7765622f32",""
 		'read-only server'), wait_timeout = 1;
 /*M! BEGIN NOT ATOMIC */ START TRANSACTION;
 SELECT GROUP_CONCAT(c.i) INTO @chosen FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200)
-		PATH '$[0]', place VARBINARY(1200) PATH '$[1]', owner VARBINARY(768) PATH '$[2]', other VARBINARY(768) PATH '$[3]',
-		waited BIGINT PATH '$[6]')) AS c STRAIGHT_JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name =
-		UNHEX(c.name) AND (l.owner = UNHEX(c.other) AND l.expires > UTC_TIMESTAMP(6)
+		PATH '$[0]', waiter_row VARBINARY(1200) PATH '$[1]', owner VARBINARY(768) PATH '$[2]', other VARBINARY(768) PATH
+		'$[3]', waited BIGINT PATH '$[6]')) AS c STRAIGHT_JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE
+		l.name = UNHEX(c.name) AND (l.owner = UNHEX(c.other) AND l.expires > UTC_TIMESTAMP(6)
 	AND (SELECT TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), p.expires) BETWEEN 1 AND 4400000 AND p.owner <> UNHEX(c.owner)
 		AND p.acquired <= UTC_TIMESTAMP(6) - INTERVAL c.waited MICROSECOND OR TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6),
 		p.expires) BETWEEN 1 AND 4400000 AND p.owner = UNHEX(c.other) FROM `shop`.`leasehold_leases` AS p FORCE INDEX
-		(PRIMARY) WHERE p.name = IF(c.place = '', CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place)))
-		IS NOT TRUE) FOR UPDATE /*!80000 OF l */ SKIP LOCKED;
+		(PRIMARY) WHERE p.name = IF(c.waiter_row = '', CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)),
+		UNHEX(c.waiter_row))) IS NOT TRUE) FOR UPDATE /*!80000 OF l */ SKIP LOCKED;
 SET @now = UTC_TIMESTAMP(6);
 /*M! IF @chosen IS NOT NULL THEN */ UPDATE JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200)
 		PATH '$[0]', owner VARBINARY(768) PATH '$[2]', note VARBINARY(6144) PATH '$[4]', ttl BIGINT PATH '$[5]')) AS c
@@ -468,10 +469,10 @@ DELETE FROM `shop`.`leasehold_leases_tokens` WHERE token = LAST_INSERT_ID() AND 
 /*M! END IF; */
 SELECT JSON_OBJECTAGG(c.i, CONCAT(CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), '|',
 		CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires))) INTO @rows FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i
-		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', place VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
+		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', waiter_row VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
 		`shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
-	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.place = '',
-		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place));
+	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.waiter_row = '',
+		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.waiter_row));
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
@@ -498,10 +499,10 @@ INSERT INTO `shop`.`leasehold_leases` (name, owner, acquired, renewed, expires) 
 		ON DUPLICATE KEY UPDATE name = `shop`.`leasehold_leases`.name;
 SELECT JSON_OBJECTAGG(c.i, CONCAT(CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), '|',
 		CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires))) INTO @rows FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i
-		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', place VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
+		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', waiter_row VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
 		`shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
-	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.place = '',
-		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place));
+	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.waiter_row = '',
+		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.waiter_row));
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
@@ -520,10 +521,10 @@ UPDATE JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200
 		INTERVAL c.ttl MICROSECOND WHERE l.name = IF(FIND_IN_SET(c.i, @chosen), UNHEX(c.name), NULL);
 SELECT JSON_OBJECTAGG(c.i, CONCAT(CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), '|',
 		CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires))) INTO @rows FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i
-		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', place VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
+		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', waiter_row VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
 		`shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
-	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.place = '',
-		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place));
+	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.waiter_row = '',
+		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.waiter_row));
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
@@ -545,10 +546,10 @@ UPDATE JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200
 		l.expires > CAST(@now AS DATETIME(6));
 SELECT JSON_OBJECTAGG(c.i, CONCAT(CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), '|',
 		CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires))) INTO @rows FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i
-		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', place VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
+		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', waiter_row VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
 		`shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
-	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.place = '',
-		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place));
+	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.waiter_row = '',
+		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.waiter_row));
 COMMIT;
 SET wait_timeout = DEFAULT /*M! ; END */;
 SELECT @now, LAST_INSERT_ID(), @chosen, @rows;
@@ -563,10 +564,10 @@ SELECT GROUP_CONCAT(c.i) INTO @chosen FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i
 		(PRIMARY) WHERE l.name = UNHEX(c.name) AND (l.owner = UNHEX(c.owner)) FOR UPDATE /*!80000 OF l */ SKIP LOCKED;
 SELECT UTC_TIMESTAMP(6), JSON_OBJECTAGG(c.i, CONCAT(CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires,
 		HEX(l.metadata)), '|', CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires))) INTO @now, @rows FROM
-		JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', place VARBINARY(1200) PATH
-		'$[1]')) AS c LEFT JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
-	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.place = '',
-		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place));
+		JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', waiter_row VARBINARY(1200)
+		PATH '$[1]')) AS c LEFT JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
+	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.waiter_row = '',
+		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.waiter_row));
 DELETE l FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', owner
 		VARBINARY(768) PATH '$[2]')) AS c STRAIGHT_JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name =
 		IF(FIND_IN_SET(c.i, @chosen), UNHEX(c.name), NULL) AND l.owner = UNHEX(c.owner);
@@ -591,10 +592,10 @@ UPDATE JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200
 		AS DATETIME(6)) AND l.acquired + INTERVAL c.ttl MICROSECOND > CAST(@now AS DATETIME(6));
 SELECT JSON_OBJECTAGG(c.i, CONCAT(CONCAT_WS(',', HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), '|',
 		CONCAT_WS(',', HEX(p.owner), p.acquired, p.renewed, p.expires))) INTO @rows FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i
-		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', place VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
+		FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', waiter_row VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN
 		`shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name = UNHEX(c.name)
-	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.place = '',
-		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place));
+	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.waiter_row = '',
+		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.waiter_row));
 DELETE l FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]', owner
 		VARBINARY(768) PATH '$[2]')) AS c STRAIGHT_JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) WHERE l.name =
 		IF(FIND_IN_SET(c.i, @chosen), UNHEX(c.name), NULL) AND l.owner = UNHEX(c.owner);
@@ -608,10 +609,10 @@ SELECT CONCAT(@@hostname, ':', @@port, ' with server_id ', @@server_id), NOT (CO
 		@@global.innodb_read_only) IN ('00', '0OFF', 'OFF0', 'OFFOFF')), JSON_OBJECTAGG(c.i, CONCAT(CONCAT_WS(',',
 		HEX(l.owner), l.acquired, l.renewed, l.expires, HEX(l.metadata)), '|', CONCAT_WS(',', HEX(p.owner), p.acquired,
 		p.renewed, p.expires))) FROM JSON_TABLE(@claims, '$[*]' COLUMNS (i FOR ORDINALITY, name VARBINARY(1200) PATH '$[0]',
-		place VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name =
-		UNHEX(c.name)
-	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.place = '',
-		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.place));
+		waiter_row VARBINARY(1200) PATH '$[1]')) AS c LEFT JOIN `shop`.`leasehold_leases` AS l FORCE INDEX (PRIMARY) ON l.name
+		= UNHEX(c.name)
+	LEFT JOIN `shop`.`leasehold_leases` AS p FORCE INDEX (PRIMARY) ON p.name = IF(c.waiter_row = '',
+		CONCAT(X'6c65617365686f6c642f6e6578742f', UNHEX(c.name)), UNHEX(c.waiter_row));
 
 -- Sweep: delete expired rows in the background.
 SET sql_safe_updates = IF((CONCAT(@@global.read_only, @@global.innodb_read_only) IN ('00', '0OFF', 'OFF0', 'OFFOFF')),

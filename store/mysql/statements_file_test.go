@@ -19,7 +19,7 @@ func TestStatementsFile(t *testing.T) {
 	f := sqlfile.New(t, "These are the batches that leasehold sends to MySQL and MariaDB, with the default tables in a database named shop. "+
 		"Only MariaDB executes the comments that begin with M!, and only MySQL those that begin with !8.\n\n"+
 		"A claim is one caller's request for one name. A batch for one claim first sets its parameters, which are shown with example values:\n"+
-		"@name is the name of the lock.\n@place is the name of its next-waiter row, which says who is next in line.\n@owner is the owner ID.\n"+
+		"@name is the name of the lock.\n@waiter_row is the name of its next-waiter row, which says who is next in line.\n@owner is the owner ID.\n"+
 		"@other is a second owner ID, if the batch's comment mentions it.\n@note is the metadata.\n@ttl is the TTL in microseconds.\n"+
 		"@waited is how long the claim has waited, in microseconds.\n\n"+
 		"Concurrent claims share a batch, which receives the same seven values for each claim in the JSON list @claims. Strings are hex-encoded. "+
@@ -47,20 +47,20 @@ func onLines(batch string) string {
 }
 
 func listBatches(f *sqlfile.File, leases table, claims ...entry) {
-	add := func(comment string, b batch) { f.Add(comment, onLines(newRequest(claims).with(b))) }
+	add := func(comment string, b batchText) { f.Add(comment, onLines(newRequest(claims).with(b))) }
 	add("Lock: grant a name that has no row, unless another process has waited longer.", leases.skipping(insertSQL))
-	add("Read a name's row and its next-waiter row. Waiting processes poll with this batch.", leases.batch(pollSQL))
+	add("Read a name's row and its next-waiter row. Waiting processes poll with this batch.", leases.batchText(pollSQL))
 	add("Grant a name to a claim that has waited, and delete its next-waiter row.", leases.skipping(turnSQL))
 	add("Take over an expired row, or extend the claim's own.", leases.skipping(takeSQL))
-	add("Handoff: give the live row of @other to a new owner.", leases.skipping(passSQL))
+	add("Handoff: give the live row of @other to a new owner.", leases.skipping(handoffSQL))
 	add("Take or renew the next-waiter row @name, if it is missing or still belongs to @other.", leases.skipping(nextSQL))
 	add("Record in the next-waiter row @name that another waiter polls again after @ttl.", leases.skipping(laterSQL))
 	add("Renew a lease.", leases.skipping(renewSQL))
 	add("Unlock.", leases.skipping(releaseSQL))
 	add("Unlock with the minimum hold @ttl: give the row to @other, which marks it as finished.", leases.skipping(finishSQL))
-	add("Confirm a lease on a replica.", leases.batch(lookSQL))
+	add("Confirm a lease on a replica.", leases.batchText(lookSQL))
 	if len(claims) == 1 {
-		add("Break a lock: give its row to @other.", leases.batch(breakSQL))
+		add("Break a lock: give its row to @other.", leases.batchText(breakSQL))
 	}
 }
 

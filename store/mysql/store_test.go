@@ -27,11 +27,11 @@ func (h *home) counting() (*mysql.Store, *atomic.Int64) {
 	})), &texts
 }
 
-func TestOnlyAPollLooksForItsPlace(t *testing.T) {
+func TestOnlyAPollLooksForItsWaiterRow(t *testing.T) {
 	h := newHome(t)
 	var looked atomic.Bool
 	s := h.closing(mysql.OpenRewriting(h.url(), mysql.Config{}, func(text string) string {
-		if strings.Contains(text, "INTO @placed") {
+		if strings.Contains(text, "INTO @next_waiters") {
 			looked.Store(true)
 		}
 		return text
@@ -94,7 +94,7 @@ func TestFullStatementOfTheLargestClaimsFits(t *testing.T) {
 	require.Equal(t, left.Acquired.Add(c.TTL), left.Expires)
 }
 
-func TestCallersShareStatements(t *testing.T) {
+func TestCallersAreBatched(t *testing.T) {
 	h := newHome(t)
 	s, texts := h.counting()
 	var all sync.WaitGroup

@@ -37,7 +37,7 @@ func entryOf(c store.Claim) entry {
 // key identifies the entry's own row.
 func (e entry) key() store.Claim { return store.Claim{Name: e.name, Owner: e.owner} }
 
-func (e entry) place() string { return store.Claim{Name: e.name, Line: e.line}.Place() }
+func (e entry) nextWaiter() string { return store.Claim{Name: e.name, Line: e.line}.Place() }
 
 // request holds the claims of one batch.
 type request struct {
@@ -56,10 +56,10 @@ func newRequest(claims []entry) request {
 
 // with returns the SQL to send: a SET statement with the claims, whose fields follow the order of [columns], and then
 // the batch.
-func (q request) with(t batch) string {
+func (q request) with(t batchText) string {
 	if len(q.claims) == 1 {
-		const variables = "SET @name = X'%x', @place = X'%x', @owner = X'%x', @other = X'%x', @note = X'%x', @ttl = %d, @waited = %d, "
-		return string(appendClaim(nil, variables, &q.claims[0], q.claims[0].place())) + t.one
+		const variables = "SET @name = X'%x', @waiter_row = X'%x', @owner = X'%x', @other = X'%x', @note = X'%x', @ttl = %d, @waited = %d, "
+		return string(appendClaim(nil, variables, &q.claims[0], q.claims[0].nextWaiter())) + t.one
 	}
 	b := append(make([]byte, 0, len(t.many)+256*len(q.claims)), "SET @claims = '["...)
 	for n, i := range q.order {
@@ -67,29 +67,29 @@ func (q request) with(t batch) string {
 			b = append(b, ',')
 		}
 		c := &q.claims[i]
-		place := c.place()
-		if place == store.Place("")+c.name { // see [manyClaims]
-			place = ""
+		nextWaiter := c.nextWaiter()
+		if nextWaiter == store.Place("")+c.name { // see [manyClaims]
+			nextWaiter = ""
 		}
-		b = appendClaim(b, `["%x","%x","%x","%x","%x",%d,%d]`, c, place)
+		b = appendClaim(b, `["%x","%x","%x","%x","%x",%d,%d]`, c, nextWaiter)
 	}
 	return string(append(append(b, "]', "...), t.many...))
 }
 
-func appendClaim(b []byte, format string, c *entry, place string) []byte {
-	return fmt.Appendf(b, format, c.name, place, c.owner, c.other, c.note, c.ttl.Microseconds(), max(0, c.waited.Microseconds()))
+func appendClaim(b []byte, format string, c *entry, nextWaiter string) []byte {
+	return fmt.Appendf(b, format, c.name, nextWaiter, c.owner, c.other, c.note, c.ttl.Microseconds(), max(0, c.waited.Microseconds()))
 }
 
-// reply is the result of a batch for one claim.
-type reply struct {
-	now        time.Time
-	token      uint64
-	chosen     bool        // the batch has locked the row, and has changed it if the claim was entitled to
-	row, place store.Lease // the lease's row and its next-waiter row, just before the commit; zero if missing
+// attempt is the result of a batch for one claim.
+type attempt struct {
+	now             time.Time
+	token           uint64
+	chosen          bool        // the batch has locked the row, and has changed it if the claim was entitled to
+	row, nextWaiter store.Lease // the lease's row and its next-waiter row, just before the commit; zero if missing
 }
 
-// scan reads the result of a batch. It returns the replies in the order of the claims.
-func (q request) scan(rows *sql.Rows) ([]reply, error) {
+// scan reads the result of a batch. It returns the attempts in the order of the claims.
+func (q request) scan(rows *sql.Rows) ([]attempt, error) {
 	var now time.Time
 	var token uint64
 	var chosen sql.NullString
@@ -97,18 +97,18 @@ func (q request) scan(rows *sql.Rows) ([]reply, error) {
 	if err := rows.Scan((*clock)(&now), &token, &chosen, &packed); err != nil {
 		return nil, err
 	}
-	replies, err := q.unpack(packed, now)
+	attempts, err := q.unpack(packed, now)
 	if err != nil || !chosen.Valid {
-		return replies, err
+		return attempts, err
 	}
 	for ordinal := range strings.SplitSeq(chosen.String, ",") {
 		i, err := q.indexOf(ordinal)
 		if err != nil {
 			return nil, err
 		}
-		replies[i].chosen, replies[i].token = true, token
+		attempts[i].chosen, attempts[i].token = true, token
 	}
-	return replies, nil
+	return attempts, nil
 }
 
 // indexOf returns the index of a claim, given its number in the batch. Numbers start at 1.
@@ -120,34 +120,34 @@ func (q request) indexOf(ordinal string) (int, error) {
 	return q.order[n-1], nil
 }
 
-// unpack parses a JSON object that maps the number of each claim to "row|place". The server may truncate or drop a long
+// unpack parses a JSON object that maps the number of each claim to "row|next waiter". The server may truncate or drop a long
 // string without an error, and a missing row would look like a lost lease. So unpack fails unless every claim is
 // present.
-func (q request) unpack(packed []byte, now time.Time) ([]reply, error) {
+func (q request) unpack(packed []byte, now time.Time) ([]attempt, error) {
 	rows := make(map[string]string, len(q.claims))
 	if json.Unmarshal(packed, &rows) != nil || len(rows) != len(q.claims) {
 		return nil, sqlpool.ErrNoResult
 	}
-	replies := make([]reply, len(q.claims))
+	attempts := make([]attempt, len(q.claims))
 	for ordinal, both := range rows {
 		i, err := q.indexOf(ordinal)
 		if err != nil {
 			return nil, err
 		}
-		row, place, whole := strings.Cut(both, "|")
+		row, nextWaiter, whole := strings.Cut(both, "|")
 		if !whole {
 			return nil, sqlpool.ErrNoResult
 		}
-		r := &replies[i]
+		r := &attempts[i]
 		r.now = now
 		if r.row, err = unpackRow(q.claims[i].name, row, now); err != nil {
 			return nil, err
 		}
-		if r.place, err = unpackRow(q.claims[i].place(), place, now); err != nil {
+		if r.nextWaiter, err = unpackRow(q.claims[i].nextWaiter(), nextWaiter, now); err != nil {
 			return nil, err
 		}
 	}
-	return replies, nil
+	return attempts, nil
 }
 
 // unpackRow parses "owner,acquired,renewed,expires,metadata", where the metadata may be missing. An empty string means

@@ -13,47 +13,47 @@ import (
 // no caller waits for another caller's row. A claim that was skipped then waits for its row alone, with a timeout of
 // its own.
 type write struct {
-	skipping, waiting batch
-	operation         *sqlpool.Operation[entry, reply]
+	skipping, waiting batchText
+	operation         *sqlpool.Operation[entry, attempt]
 
 	// due reports whether the batch would have chosen a claim if its row had not been locked. If due is nil, no claim
 	// waits.
-	due func(entry, reply) bool
+	due func(entry, attempt) bool
 }
 
-func (s *Store) newWrite(op string, priority sqlpool.Priority, build func(form) string, due func(entry, reply) bool) *write {
-	w := &write{skipping: s.table.skipping(build), waiting: s.table.batch(build), due: due}
-	w.operation = sqlpool.NewOperation(s.pool, sqlpool.Statements[entry, reply]{
+func (s *Store) newWrite(op string, priority sqlpool.Priority, build func(form) string, due func(entry, attempt) bool) *write {
+	w := &write{skipping: s.table.skipping(build), waiting: s.table.batchText(build), due: due}
+	w.operation = sqlpool.NewOperation(s.pool, sqlpool.Statements[entry, attempt]{
 		Op: op, Priority: priority, Name: func(c entry) string { return c.name },
-		One:  func(c entry) sqlpool.Exchange[reply] { return exchange(w.skipping, c) },
-		Many: func(claims []entry) sqlpool.Exchange[reply] { return exchange(w.skipping, claims...) },
+		One:  func(c entry) sqlpool.Exchange[attempt] { return exchange(w.skipping, c) },
+		Many: func(claims []entry) sqlpool.Exchange[attempt] { return exchange(w.skipping, claims...) },
 	})
 	return w
 }
 
-// do returns the reply to a claim.
-func (w *write) do(ctx context.Context, c entry) (reply, error) {
-	r, err := w.operation.Do(ctx, c)
-	return w.resume(ctx, c, r, err)
+// do makes an attempt for a claim.
+func (w *write) do(ctx context.Context, c entry) (attempt, error) {
+	a, err := w.operation.Do(ctx, c)
+	return w.resume(ctx, c, a, err)
 }
 
 // resume continues do after the batched statement. If that statement has skipped the claim's row, resume waits for the
 // row.
-func (w *write) resume(ctx context.Context, c entry, r reply, err error) (reply, error) {
-	if err == nil && !r.chosen && w.due != nil && w.due(c, r) {
+func (w *write) resume(ctx context.Context, c entry, a attempt, err error) (attempt, error) {
+	if err == nil && !a.chosen && w.due != nil && w.due(c, a) {
 		return w.operation.AwaitRow(ctx, exchange(w.waiting, c))
 	}
-	return r, err
+	return a, err
 }
 
-func exchange(b batch, claims ...entry) sqlpool.Exchange[reply] {
+func exchange(b batchText, claims ...entry) sqlpool.Exchange[attempt] {
 	q := newRequest(claims)
-	return sqlpool.Exchange[reply]{
+	return sqlpool.Exchange[attempt]{
 		SQL: func(time.Duration) string { return q.with(b) },
-		Scan: func(rows *sql.Rows, results []*reply) error {
-			replies, err := q.scan(rows)
-			for i := range replies {
-				results[i] = &replies[i]
+		Scan: func(rows *sql.Rows, results []*attempt) error {
+			attempts, err := q.scan(rows)
+			for i := range attempts {
+				results[i] = &attempts[i]
 			}
 			return err
 		},
@@ -61,18 +61,18 @@ func exchange(b batch, claims ...entry) sqlpool.Exchange[reply] {
 }
 
 // send sends a batch for some claims at once, without waiting for other callers to join it.
-func (s *Store) send(ctx context.Context, call sqlpool.Call, b batch, claims ...entry) (replies []reply, err error) {
+func (s *Store) send(ctx context.Context, call sqlpool.Call, b batchText, claims ...entry) (attempts []attempt, err error) {
 	q := newRequest(claims)
 	call.SQL = q.with(b)
 	err = s.pool.Query(ctx, call, func() {}, func(rows *sql.Rows) (err error) {
-		replies, err = q.scan(rows)
+		attempts, err = q.scan(rows)
 		return err
 	})
-	return replies, err
+	return attempts, err
 }
 
 // isOwner implements [write.due] for batches that change the claim's own row.
-func isOwner(c entry, r reply) bool { return r.row.Owner == c.owner }
+func isOwner(c entry, a attempt) bool { return a.row.Owner == c.owner }
 
 // locked returns the error of a claim that could not lock its row. The caller should retry.
 func locked(op string) error {

@@ -77,6 +77,9 @@ func checkIdentifier(what, s string, most int) error {
 func (t table) String() string { return quote(t.schema, t.name) }
 
 // tokens returns the name of the sequence for fencing tokens.
+//
+// Tokens do not include the timeline ID. With it, they would keep growing even after a failover that loses commits, but
+// pg_upgrade resets that ID.
 func (t table) tokens() string { return quote(t.schema, t.name+tokenSuffix) }
 
 // quote quotes arbitrary names, and joins them into one qualified identifier.

@@ -187,7 +187,7 @@ func stopped(t *testing.T, dsn string) home {
 	h := home{cfg: newTable(t, dsn)}
 	script, err := postgres.Schema(h.cfg)
 	require.NoError(t, err)
-	further := strings.Fields("now since next next_since next_expires state stands pause at first again n more c k l p s own wanted claimant ttl note place")
+	further := strings.Fields("now since next next_since next_expires state still_next pause at first again n more c k l p s own wanted claimant ttl note waiter_row")
 	exec(t, dsn, script+strings.NewReplacer("{s}", quote(h.cfg.Schema), "{t}", quote(h.cfg.Schema, h.cfg.Table)).Replace(
 		`CREATE TABLE {s}.clock AS SELECT timestamptz '2026-05-06 07:08:09.123456+00' AS now;
 		CREATE FUNCTION {s}.clock_timestamp() RETURNS timestamptz VOLATILE LANGUAGE sql AS 'SELECT now FROM {s}.clock';

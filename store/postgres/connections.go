@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/aaravsoft/leasehold/internal/backoff"
-	"github.com/aaravsoft/leasehold/store/internal/liveness"
+	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
 // take returns a connection for a call.
@@ -59,8 +59,8 @@ func (p *pool) closeIdle() {
 	}
 }
 
-// takeIdle takes the idle connections out of the pool, for a [liveness.Monitor].
-func (p *pool) takeIdle() (pings []liveness.Ping, full bool) {
+// takeIdle takes the idle connections out of the pool, for a [dial.Monitor].
+func (p *pool) takeIdle() (pings []dial.Ping, full bool) {
 	for _, conn := range p.AcquireAllIdle(p.life) {
 		pings = append(pings, func(ctx context.Context) {
 			if conn.Ping(ctx) != nil {

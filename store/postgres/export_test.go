@@ -23,7 +23,7 @@ func Age(s *Store) {
 func Calm(s *Store) {
 	s.sweeper.Stop()
 	q := s.queues
-	for _, queue := range []*share.Queue[store.Claim, attempt]{q.inserts, q.grants, q.polls, q.passes} {
+	for _, queue := range []*share.Queue[store.Claim, attempt]{q.inserts, q.grants, q.polls, q.handoffs} {
 		queue.Slots, queue.Overdue = 1, 0
 	}
 	for _, queue := range []*share.Queue[store.Claim, outcome]{q.releases.first, q.releases.again, q.finishes.first} {
@@ -34,7 +34,7 @@ func Calm(s *Store) {
 // Queued returns the number of calls that are queued for a batched statement, while none of them has a connection.
 func Queued(s *Store) int {
 	q := s.queues
-	return q.inserts.Len() + q.grants.Len() + q.polls.Len() + q.passes.Len() + q.releases.first.Len() + q.finishes.first.Len()
+	return q.inserts.Len() + q.grants.Len() + q.polls.Len() + q.handoffs.Len() + q.releases.first.Len() + q.finishes.first.Len()
 }
 
 // LetStatementsEnd keeps the store from giving up on a statement on its last connection, however busy the machine is.

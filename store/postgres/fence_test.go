@@ -114,7 +114,7 @@ func TestFenceAgainstOtherHolders(t *testing.T) {
 		require.ErrorIs(t, s.Fence(t.Context(), tx, grant), store.ErrLost)
 	})
 
-	t.Run("a name is not passed on under a fence, and no fence holds afterwards", func(t *testing.T) {
+	t.Run("a name is not handed off under a fence, and no fence holds afterwards", func(t *testing.T) {
 		grant, err := s.Acquire(t.Context(), claim("passed", time.Minute))
 		require.NoError(t, err)
 		next := claim(grant.Name, time.Minute)

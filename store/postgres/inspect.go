@@ -79,11 +79,11 @@ func (s *Store) page(ctx context.Context, prefix, after string) (page []store.Le
 const surveySQL = `WITH clock AS MATERIALIZED (
 	SELECT clock_timestamp() AS now
 ), seen AS MATERIALIZED (
-	SELECT n.asked, n.place, l.* FROM clock CROSS JOIN unnest($1::text[], $2::text[]) AS n (asked, place)
+	SELECT n.asked, n.waiter_row, l.* FROM clock CROSS JOIN unnest($1::text[], $2::text[]) AS n (asked, waiter_row)
 		LEFT JOIN LATERAL (SELECT {columns of l} FROM {table} AS l WHERE l.name = n.asked LIMIT 1) AS l ON l.expires > clock.now
 ), free AS (
 	SELECT s.asked FROM seen AS s, clock WHERE s.name IS NULL
-		AND (SELECT p.expires > clock.now AND p.expires <= clock.now + {longest place} FROM {table} AS p WHERE p.name = s.place) IS NOT TRUE
+		AND (SELECT p.expires > clock.now AND p.expires <= clock.now + {longest waiter ttl} FROM {table} AS p WHERE p.name = s.waiter_row) IS NOT TRUE
 )
 SELECT ARRAY(SELECT asked FROM free), coalesce((SELECT min(expires) FROM seen), now),
 	now, asked, coalesce(owner, ''), coalesce(acquired, now), coalesce(renewed, now), coalesce(expires, now), metadata

@@ -153,7 +153,7 @@ func TestLockedRows(t *testing.T) {
 func TestRefusalDoesNotWaitForLockedRows(t *testing.T) {
 	t.Parallel()
 
-	t.Run("a locked place changes neither a refusal nor a grant", func(t *testing.T) {
+	t.Run("a locked next-waiter row changes neither a refusal nor a grant", func(t *testing.T) {
 		h, s := ownTable(t)
 		holder, next, last := claim("job", time.Minute), claim("job", time.Second), claim("job", time.Second)
 		next.Waits, last.Waits, last.Waited = true, true, time.Minute

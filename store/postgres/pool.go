@@ -20,7 +20,6 @@ import (
 	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
-	"github.com/aaravsoft/leasehold/store/internal/liveness"
 )
 
 // poolSize is the size of the pool that [Open] creates, not counting the connection for notifications.
@@ -40,7 +39,7 @@ type pool struct {
 	logins  *logins                 // nil if the pool belongs to the application
 	waiters *waiters[*pgxpool.Conn] // likewise
 	history servererr.History
-	monitor *liveness.Monitor
+	monitor *dial.Monitor
 	target  target
 
 	hosts        *hosts.List  // nil unless the pool chooses among several hosts
@@ -65,7 +64,7 @@ func newPool(c *pgxpool.Config, own bool, t table) *pool {
 	}
 	life, end := context.WithCancel(context.Background())
 	p := &pool{own: own, table: t, quotas: newQuotas(size), grace: 10 * briefly, life: life, end: end}
-	p.monitor = liveness.New(life, p.takeIdle)
+	p.monitor = dial.NewMonitor(life, p.takeIdle)
 	// Held locks come first: renewals may use all connections, releases all but one, and other calls half.
 	p.budget = budget.New(budget.Config{NotRenewals: size - 1, Ordinary: size / 2, Check: p.monitor.Check, Trim: p.trim})
 	p.target.configure(c.ConnConfig)

@@ -35,6 +35,9 @@ func (p *pool) settings() []string {
 }
 
 // queryPrepared sends the settings and the call's statement, in one round trip and one transaction.
+//
+// It uses pgx's batches, although they make a third of a lock's allocations. The lower-level API would bypass the
+// application's tracer and pgx's statement cache.
 func queryPrepared(ctx context.Context, conn *pgx.Conn, settings []string, c request, scan func(pgx.Rows) error) error {
 	var all pgx.Batch
 	for _, sql := range settings {

@@ -16,8 +16,8 @@ const briefly = share.Briefly
 
 // queues holds, for each kind of statement, the queue in which concurrent calls are batched.
 type queues struct {
-	inserts, grants, polls, passes *share.Queue[store.Claim, attempt]
-	renewals, releases, finishes   *batch
+	inserts, grants, polls, handoffs *share.Queue[store.Claim, attempt]
+	renewals, releases, finishes     *operation
 }
 
 func (s *Store) newQueues() queues {
@@ -26,7 +26,7 @@ func (s *Store) newQueues() queues {
 		inserts: s.claimQueue(claimStatement{sql: s.sql.insert, more: timeout}),
 		grants:  s.claimQueue(claimStatement{sql: s.sql.grant, more: timeout}),
 		polls:   s.claimQueue(acquireStatement(s.sql.acquire.skip, briefly)),
-		passes: s.claimQueue(claimStatement{sql: s.sql.pass, release: true, more: func(claims []store.Claim) []any {
+		handoffs: s.claimQueue(claimStatement{sql: s.sql.handoff, release: true, more: func(claims []store.Claim) []any {
 			return []any{column(claims, func(c store.Claim) string { return c.Predecessor }), column(claims, waitedOf)}
 		}}),
 		renewals: s.newRenewals(), releases: s.newReleases(), finishes: s.newFinishes(),
@@ -43,15 +43,15 @@ func (q *queues) first(c store.Claim) *share.Queue[store.Claim, attempt] {
 
 // claimStatement is a statement that grants names.
 type claimStatement struct {
-	sql     string
-	more    func([]store.Claim) []any // its parameters from $6 on
-	release bool                      // an Unlock waits for it
-	places  bool                      // it writes next-waiter rows, and returns two more columns
+	sql         string
+	more        func([]store.Claim) []any // its parameters from $6 on
+	release     bool                      // an Unlock waits for it
+	nextWaiters bool                      // it writes next-waiter rows, and returns two more columns
 }
 
 // acquireStatement returns a version of acquireSQL with its lock timeout.
 func acquireStatement(sql string, timeout time.Duration) claimStatement {
-	return claimStatement{sql: sql, places: true, more: func(claims []store.Claim) []any {
+	return claimStatement{sql: sql, nextWaiters: true, more: func(claims []store.Claim) []any {
 		return []any{setting(timeout), column(claims, waitedOf), column(claims, func(c store.Claim) bool { return c.Waits })}
 	}}
 }
@@ -82,13 +82,13 @@ func (s *Store) sendClaims(ctx context.Context, statement claimStatement, take f
 			index[c.Name] = i
 		}
 		return append([]any{
-			column(claims, nameOf), column(claims, ownerOf), column(claims, millisOf), sparse(claims, note), sparse(claims, unusualPlace),
+			column(claims, nameOf), column(claims, ownerOf), column(claims, millisOf), sparse(claims, note), sparse(claims, unusualWaiterRow),
 		}, statement.more(claims)...), len(claims)
 	}
 	var a attempt
 	var token int64
 	after := []any{&token}
-	if statement.places {
+	if statement.nextWaiters {
 		after = append(after, &a.next, &a.again)
 	}
 	scan := a.scanner([]any{&a.state}, after...)
@@ -109,14 +109,14 @@ func (s *Store) sendClaims(ctx context.Context, statement claimStatement, take f
 	return results, err
 }
 
-// share returns a queue that batches single claims into the statement sql. A claim that is missing from the result gets
+// newQueue returns a queue that batches single claims into the statement sql. A claim that is missing from the result gets
 // the state fallback.
-func (b *batch) share(sql, fallback string) *share.Queue[store.Claim, outcome] {
+func (op *operation) newQueue(sql, fallback string) *share.Queue[store.Claim, outcome] {
 	return &share.Queue[store.Claim, outcome]{
-		Op: b.op, Key: nameOf, Slots: share.Slots, Overdue: briefly,
+		Op: op.name, Key: nameOf, Slots: share.Slots, Overdue: briefly,
 		Send: func(ctx context.Context, take func() []store.Claim) ([]outcome, error) {
 			var claims []store.Claim
-			outcomes, err := b.send(ctx, sql, briefly, func() []store.Claim { claims = take(); return claims })
+			outcomes, err := op.send(ctx, sql, briefly, func() []store.Claim { claims = take(); return claims })
 			if askAlone(claims, err) {
 				return column(claims, func(store.Claim) outcome { return outcome{state: "busy"} }), nil
 			}

@@ -105,7 +105,7 @@ func statements(t *testing.T, results []store.Result) int {
 	return len(readings)
 }
 
-func TestWaitingCallsShareAStatement(t *testing.T) {
+func TestWaitingCallsAreBatched(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"cache_statement", "exec"} {
 		t.Run(mode, func(t *testing.T) {
@@ -134,7 +134,7 @@ func TestWaitingCallsShareAStatement(t *testing.T) {
 	}
 }
 
-func TestClaimsThatWaitShareAStatement(t *testing.T) {
+func TestClaimsThatWaitAreBatched(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"cache_statement", "exec"} {
 		n, claims := newNarrow(t, mode), jobs(10)
@@ -154,7 +154,7 @@ func TestClaimsThatWaitShareAStatement(t *testing.T) {
 	}
 }
 
-func TestClaimsThatHaveWaitedShareAStatement(t *testing.T) {
+func TestClaimsThatHaveWaitedAreBatched(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"cache_statement", "exec"} {
 		n, holders := narrowAt(t, stopped(t, pgtest.Shared(t)), mode), jobs(10)
@@ -194,7 +194,7 @@ func TestClaimsThatHaveWaitedShareAStatement(t *testing.T) {
 	}
 }
 
-func TestSuccessorsShareAStatement(t *testing.T) {
+func TestSuccessorsAreBatched(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"cache_statement", "exec"} {
 		n, claims := newNarrow(t, mode), jobs(10)
@@ -313,7 +313,7 @@ func TestSweepDeletesAllExpiredRows(t *testing.T) {
 	assert.Equal(t, 1, n.number("SELECT count(*) FROM "+n.table))
 }
 
-func TestReleaseDeletesThePlaceThatItsGrantFoundLocked(t *testing.T) {
+func TestReleaseDeletesTheWaiterRowThatItsGrantFoundLocked(t *testing.T) {
 	t.Parallel()
 	h := stopped(t, pgtest.Shared(t))
 	s, c := ready(t, h.dsn, h.cfg), claim("job", time.Hour)

@@ -9,6 +9,8 @@ import (
 )
 
 // quotas limit the connections of a pool that may wait for locked rows.
+//
+// Renewals have no pool of their own, because that would double the connections of processes that only lock and unlock.
 type quotas struct {
 	renewalWaits, releaseWaits, acquireWaits rowWaits
 }

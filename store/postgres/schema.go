@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/aaravsoft/leasehold/internal/startup"
+	"github.com/aaravsoft/leasehold/internal/servererr"
 )
 
 // schemaLock serializes the scripts, because the server rejects concurrent changes to one catalog row.
@@ -127,7 +127,9 @@ UNION ALL SELECT format('the encoding of the database is %s, not UTF8', current_
 // If ctx has a deadline, EnsureSchema waits until then for a server that is unavailable, for example because it is
 // still starting. Without a deadline it makes one attempt. A wrong password is reported at once, unless
 // EnsureSchema has had to wait: a server that is starting may refuse the right one, so it is tried twice more.
-func (s *Store) EnsureSchema(ctx context.Context) error { return startup.Retry(ctx, s.ensureSchema) }
+func (s *Store) EnsureSchema(ctx context.Context) error {
+	return servererr.AwaitStartup(ctx, s.ensureSchema)
+}
 
 func (s *Store) ensureSchema(ctx context.Context) error {
 	s.pool.requirePrimary()

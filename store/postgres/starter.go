@@ -19,7 +19,7 @@ func (s *Store) newStarter() call.Starter {
 	}
 	release := &share.Route[outcome, []store.Result]{
 		Settle: func(_ store.Claim, o outcome) ([]store.Result, bool) {
-			return []store.Result{{Lease: o.lease}}, o.state == "done" && !o.placed
+			return []store.Result{{Lease: o.lease}}, o.state == "done" && !o.stillNext
 		},
 		Resume: func(ctx context.Context, c store.Claim, o outcome, err error) ([]store.Result, error) {
 			return s.queues.releases.resume(ctx, []store.Claim{c}, make([]store.Result, 1), []int{0}, []outcome{o}, err)

@@ -14,7 +14,7 @@ import (
 //   - It decides by the state that a row has once it is locked, because the statement's snapshot may be older.
 //   - It reads the clock once, because two readings would differ by microseconds.
 //   - It locks rows in a fixed order, so that two statements cannot deadlock: first the leases' rows and then the
-//     next-waiter rows, each sorted by name. passSQL waits for no row. A batched statement may wait out of order, but
+//     next-waiter rows, each sorted by name. handoffSQL waits for no row. A batched statement may wait out of order, but
 //     its short lock timeout ends any deadlock.
 //   - It changes settings with set_config(…, true), which lasts until the end of the transaction. The session's
 //     settings therefore do not matter, and a pooler may give each transaction a different session.
@@ -33,7 +33,7 @@ const (
 	// lazy lets the commit wait for neither the disk nor a standby.
 	lazy = `set_config('synchronous_commit', 'off', true)`
 
-	// durableIfNeeded is for releases. $6 is the result of flush.Needed.
+	// durableIfNeeded is for releases. $6 is the result of share.NeedsFlush.
 	durableIfNeeded = `CASE WHEN $6 THEN ` + durable + ` ELSE ` + lazy + ` END`
 
 	// lasting is the new expiry of the live row {row} after a request at {now} that asks for {until}. A request that
@@ -55,7 +55,7 @@ const batchSQL = `WITH claims AS MATERIALIZED (
 	SELECT c.*, l.* FROM (
 		SELECT c.* FROM (SELECT set_config('lock_timeout', $4, true)) AS setting,
 			unnest($1::text[], $2::text[], $3::{type}[]) WITH ORDINALITY AS c (wanted, claimant, more, n)
-		ORDER BY starts_with(wanted, {places}), wanted COLLATE "C"
+		ORDER BY starts_with(wanted, {waiter prefix}), wanted COLLATE "C"
 	) AS c LEFT JOIN LATERAL (SELECT {columns of l} FROM {table} AS l WHERE l.name = c.wanted AND l.owner = c.claimant FOR {lock} {skip}) AS l ON true
 ), locked AS NOT MATERIALIZED (
 	SELECT * FROM claims WHERE name IS NOT NULL
@@ -87,7 +87,7 @@ const releaseSQL = batchSQL + `deleted AS (
 	DELETE FROM {table} WHERE name = ANY (ARRAY(SELECT name FROM locked))
 )
 SELECT n, CASE WHEN expires > now THEN 'done' ELSE 'lost' END, now, {columns}, p.own IS TRUE FROM clock, locked AS k LEFT JOIN LATERAL (
-	SELECT p.owner = k.owner AS own, CASE WHEN $5 <> '' THEN pg_notify($5, k.name) END FROM {table} AS p WHERE p.name = coalesce(nullif(k.more, ''), {places} || k.name)
+	SELECT p.owner = k.owner AS own, CASE WHEN $5 <> '' THEN pg_notify($5, k.name) END FROM {table} AS p WHERE p.name = coalesce(nullif(k.more, ''), {waiter prefix} || k.name)
 		AND p.expires > clock.now
 ) AS p ON true` + restSQL
 
@@ -144,7 +144,7 @@ SELECT tx.has_id FROM tx, {table} AS l WHERE l.name = $1 AND l.owner = $2 AND l.
 
 // statements contains the statements for one table.
 type statements struct {
-	insert, grant, pass, delete, get, list, breakLease, reopen, inside, fence, sweep, look, survey string
+	insert, grant, handoff, delete, get, list, breakLease, reopen, inside, fence, sweep, look, survey string
 
 	acquire, renew, release, finish versions
 }
@@ -166,7 +166,7 @@ func newStatements(t table) *statements {
 	return &statements{
 		insert:  text(insertSQL),
 		grant:   text(grantSQL),
-		pass:    text(passSQL),
+		handoff: text(handoffSQL),
 		delete:  text(deleteSQL),
 		survey:  text(surveySQL),
 		acquire: both(acquireSQL, "{lasting}", granted),
@@ -177,7 +177,7 @@ func newStatements(t table) *statements {
 	}
 }
 
-var placePrefix = store.Place("")
+var nextWaiterPrefix = store.Place("")
 
 // fragments replaces the placeholders that have the same meaning in every statement.
 var fragments = strings.NewReplacer(
@@ -188,7 +188,7 @@ var fragments = strings.NewReplacer(
 	"{pause limit}", interval(limits.LongestWait), "{steps}", strconv.Itoa(limits.Steps),
 	"{done}", literal(store.Finished+"/"),
 	"{page size}", strconv.Itoa(inspect.PageSize),
-	"{places}", literal(placePrefix),
-	"{place ttl}", interval(store.PlaceTTL), "{place renew}", interval(store.PlaceRenew),
-	"{slow after}", interval(limits.SlowAfter), "{slow pause}", interval(limits.SlowPause), "{longest place}", interval(limits.LongestPlace),
+	"{waiter prefix}", literal(nextWaiterPrefix),
+	"{waiter ttl}", interval(store.PlaceTTL), "{waiter renew}", interval(store.PlaceRenew),
+	"{slow after}", interval(limits.SlowAfter), "{slow pause}", interval(limits.SlowPause), "{longest waiter ttl}", interval(limits.LongestPlace),
 )

@@ -3,15 +3,15 @@ package postgres
 // acquireSQL decides any claim that has no predecessor, in the same way as [store.Decide]. $7 says how long each claim
 // has waited, and $8 whether it will keep waiting. The statement has these parts:
 //
-//   - seen reads each lease's row and its next-waiter row ("place"), without locking them. A claim is refused if
+//   - seen reads each lease's row and its next-waiter row ("waiter_row"), without locking them. A claim is refused if
 //     another owner has a live row, if the row is in its minimum hold, or if the next waiter has waited longer. The
 //     lease's row is then neither locked nor written.
 //   - granted locks the row and makes the final decision. It takes the same lock as a DELETE, so a transaction that
 //     Fence protects blocks it. The token is drawn after the row is locked, so later grants get greater tokens.
-//   - given_up deletes the next-waiter rows of the claims that were granted.
+//   - left_line deletes the next-waiter rows of the claims that were granted.
 //   - refused locks the next-waiter rows that refused claims must write, and picks one claim for each row.
-//   - next makes a claim the next waiter, or renews its row.
-//   - later gives each of the other claims a time for its next poll, after that of the claim before it.
+//   - next_waiters makes a claim the next waiter, or renews its row.
+//   - poll_times gives each of the other claims a time for its next poll, after that of the claim before it.
 //   - commit_mode makes the commit wait for the disk only if there is a grant, because next-waiter rows need not
 //     survive a crash.
 //
@@ -24,14 +24,14 @@ const acquireSQL = `WITH seen AS MATERIALIZED (
 	SELECT c.*, l.*, p.owner AS next, p.acquired AS next_since, p.expires AS next_expires,
 		CASE WHEN l.expires > c.now THEN CASE WHEN l.owner = c.claimant THEN 'free' WHEN starts_with(l.owner, {done}) THEN 'done' ELSE 'held' END
 			WHEN p.live AND p.owner <> c.claimant AND p.acquired <= c.since THEN 'reserved' ELSE 'free' END AS state,
-		slow, (p.live AND p.owner = c.claimant AND p.expires >= c.now + {place renew} AND NOT slow) IS TRUE AS stands
+		slow, (p.live AND p.owner = c.claimant AND p.expires >= c.now + {waiter renew} AND NOT slow) IS TRUE AS still_next
 	FROM (
-		SELECT now, wanted, claimant, ttl, note, ` + placeSQL + ` COLLATE "C" AS place, now - waited * interval '1 ms' AS since, waits
+		SELECT now, wanted, claimant, ttl, note, ` + waiterRowSQL + ` COLLATE "C" AS waiter_row, now - waited * interval '1 ms' AS since, waits
 		FROM (SELECT clock_timestamp() AS now, set_config('lock_timeout', $6, true), {durable}) AS clock,
-			unnest($1::text[], $2::text[], $3::bigint[], $4::text[], $5::text[], $7::bigint[], $8::boolean[]) AS c (wanted, claimant, ttl, note, place, waited, waits)
+			unnest($1::text[], $2::text[], $3::bigint[], $4::text[], $5::text[], $7::bigint[], $8::boolean[]) AS c (wanted, claimant, ttl, note, waiter_row, waited, waits)
 	) AS c LEFT JOIN LATERAL (SELECT {columns of l} FROM {table} AS l WHERE l.name = c.wanted LIMIT 1) AS l ON true
 	LEFT JOIN LATERAL (
-		SELECT p.owner, p.acquired, p.expires, p.expires > c.now AND p.expires <= c.now + {longest place} AS live FROM {table} AS p WHERE p.name = c.place LIMIT 1
+		SELECT p.owner, p.acquired, p.expires, p.expires > c.now AND p.expires <= c.now + {longest waiter ttl} AS live FROM {table} AS p WHERE p.name = c.waiter_row LIMIT 1
 	) AS p ON true,
 	LATERAL (SELECT (l.expires > c.now AND greatest(c.since, l.acquired) <= c.now - {slow after}) IS TRUE AS slow) AS r
 ), granted AS (
@@ -42,34 +42,34 @@ const acquireSQL = `WITH seen AS MATERIALIZED (
 		acquired = CASE WHEN l.expires > excluded.renewed THEN l.acquired ELSE excluded.acquired END, expires = {lasting}
 	WHERE l.expires <= excluded.renewed OR l.owner = excluded.owner
 	RETURNING {columns of l}
-), given_up AS (
+), left_line AS (
 	DELETE FROM {table} WHERE name = ANY (ARRAY(
-		SELECT (SELECT p.name FROM {table} AS p WHERE p.name = c.place AND p.owner = c.claimant FOR UPDATE SKIP LOCKED)
+		SELECT (SELECT p.name FROM {table} AS p WHERE p.name = c.waiter_row AND p.owner = c.claimant FOR UPDATE SKIP LOCKED)
 		FROM seen AS c WHERE c.next = c.claimant AND (c.wanted IN (SELECT name FROM granted)) IS TRUE
 	))
 ), refused AS MATERIALIZED (
-	SELECT DISTINCT ON (place) * FROM seen AS c
-	WHERE CASE WHEN waits AND state IN ('held', 'reserved') AND NOT stands
-		THEN c.next IS NULL OR (SELECT true FROM {table} AS p WHERE p.name = c.place FOR NO KEY UPDATE SKIP LOCKED) END
-	ORDER BY place, since
-), next AS (
-	INSERT INTO {table} AS p ({columns}) SELECT place, claimant, since, now, now + CASE WHEN slow THEN {longest place} ELSE {place ttl} END, NULL FROM refused
+	SELECT DISTINCT ON (waiter_row) * FROM seen AS c
+	WHERE CASE WHEN waits AND state IN ('held', 'reserved') AND NOT still_next
+		THEN c.next IS NULL OR (SELECT true FROM {table} AS p WHERE p.name = c.waiter_row FOR NO KEY UPDATE SKIP LOCKED) END
+	ORDER BY waiter_row, since
+), next_waiters AS (
+	INSERT INTO {table} AS p ({columns}) SELECT waiter_row, claimant, since, now, now + CASE WHEN slow THEN {longest waiter ttl} ELSE {waiter ttl} END, NULL FROM refused
 	ON CONFLICT (name) DO UPDATE SET owner = excluded.owner, acquired = excluded.acquired, expires = excluded.expires
-	WHERE p.owner = excluded.owner OR p.acquired > excluded.acquired OR p.expires <= excluded.renewed OR p.expires > excluded.renewed + {longest place}
-		OR (p.name, p.owner) IN (SELECT place, owner FROM refused WHERE state = 'held')
+	WHERE p.owner = excluded.owner OR p.acquired > excluded.acquired OR p.expires <= excluded.renewed OR p.expires > excluded.renewed + {longest waiter ttl}
+		OR (p.name, p.owner) IN (SELECT waiter_row, owner FROM refused WHERE state = 'held')
 	RETURNING p.name, p.owner
-), later AS (
+), poll_times AS (
 	UPDATE {table} AS p SET renewed = least(greatest(c.now + s.pause, p.renewed + least(s.pause, {longest pause}) / {steps}), c.now + {pause limit})
 	FROM refused AS c,
 		LATERAL (SELECT greatest(CASE WHEN c.slow THEN {slow pause} WHEN c.state = 'held' THEN least((c.now - c.acquired) * 3 / 4, {longest pause}) END,
 			{shortest pause}) AS pause) AS s
-	WHERE p.name = ANY (ARRAY[c.place]) AND c.place NOT IN (SELECT name FROM next)
+	WHERE p.name = ANY (ARRAY[c.waiter_row]) AND c.waiter_row NOT IN (SELECT name FROM next_waiters)
 	RETURNING c.*, false AS first, p.renewed AS again
 ), refusals AS MATERIALIZED (
-	SELECT * FROM later
-	UNION ALL SELECT *, waits AND state <> 'done' AND (stands OR (place, claimant) IN (SELECT name, owner FROM next)),
-		CASE WHEN slow AND (place, claimant) IN (SELECT name, owner FROM next) THEN now + {slow pause} END FROM seen
-	WHERE state <> 'free' AND wanted NOT IN (SELECT wanted FROM later)
+	SELECT * FROM poll_times
+	UNION ALL SELECT *, waits AND state <> 'done' AND (still_next OR (waiter_row, claimant) IN (SELECT name, owner FROM next_waiters)),
+		CASE WHEN slow AND (waiter_row, claimant) IN (SELECT name, owner FROM next_waiters) THEN now + {slow pause} END FROM seen
+	WHERE state <> 'free' AND wanted NOT IN (SELECT wanted FROM poll_times)
 ), commit_mode AS MATERIALIZED (
 	SELECT CASE WHEN count(*) = 0 THEN ` + lazy + ` END FROM granted
 )

@@ -53,19 +53,19 @@ func TestDecide(t *testing.T) {
 				require.NoError(t, err)
 			}
 		}
-		row, place := read(name), read(store.Place(name))
+		row, nextWaiter := read(name), read(store.Place(name))
 		c := store.Claim{Name: name, Owner: owners[rng.IntN(3)], TTL: ms(1, 800, 2000), Waits: rng.IntN(3) > 0, Waited: ms(0, 50, 100, 5000)}
 		if i%3 == 0 {
 			c.Predecessor = owners[rng.IntN(2)]
 		}
-		want := store.Decide(c, now, row, place)
+		want := store.Decide(c, now, row, nextWaiter)
 		if want.Refusal != nil && want.Place != nil { // the server's times are in microseconds
 			want.Refusal.Again = want.Refusal.Again.Round(time.Microsecond)
 			want.Place.Renewed = want.Place.Renewed.Round(time.Microsecond)
 		}
 
 		got, err := s.Acquire(t.Context(), c)
-		context := fmt.Sprintf("%+v\nat %v\non %+v\nand %+v", c, now, row, place)
+		context := fmt.Sprintf("%+v\nat %v\non %+v\nand %+v", c, now, row, nextWaiter)
 		if want.Refusal != nil {
 			held, ok := errors.AsType[*store.HeldError](err)
 			require.True(t, ok, "%v: %s", err, context)
@@ -77,9 +77,9 @@ func TestDecide(t *testing.T) {
 			require.NotZero(t, got.Token)
 			got.Token, got.Version = 0, 0
 			require.Equal(t, want.Row, got, context)
-			outcomes[fmt.Sprint("granted, passed on: ", c.Predecessor != "")]++
+			outcomes[fmt.Sprint("granted, handed off: ", c.Predecessor != "")]++
 		}
-		after := place
+		after := nextWaiter
 		if want.Place != nil {
 			after = *want.Place
 		}

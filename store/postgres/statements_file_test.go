@@ -13,7 +13,7 @@ func TestStatementsFile(t *testing.T) {
 	require.NoError(t, err)
 	f := sqlfile.New(t, "These are the statements that leasehold sends to PostgreSQL, with the default table.\n\n"+
 		"A claim is one caller's request for one name. Concurrent claims share a statement, so most parameters are arrays with an element for each claim. "+
-		`A "place" is a next-waiter row, which says who is next in line for a name. TTLs and waiting times are in milliseconds.`)
+		`A "waiter_row" is a next-waiter row, which says who is next in line for a name. TTLs and waiting times are in milliseconds.`)
 	s := newStatements(leases)
 	listLocking(f, s)
 	listReading(f, s)
@@ -34,7 +34,7 @@ func listLocking(f *sqlfile.File, s *statements) {
 	f.Add("Lock: grant the names that have no row and no waiter."+claims+"$6 lock timeout", s.insert)
 	f.Add("TryLock: grant free or expired names, and return the holders of the others."+claims+"$6 lock timeout", s.grant)
 	f.Add("Poll: grant a name, or get in line for it."+waits+claims+"$6 lock timeout, $7 waiting times, $8 whether each claim keeps waiting", s.acquire.skip)
-	f.Add("Handoff: give live rows to new owners."+claims+"$6 previous owners, $7 waiting times", s.pass)
+	f.Add("Handoff: give live rows to new owners."+claims+"$6 previous owners, $7 waiting times", s.handoff)
 	f.Add("Renew leases."+waits+"\n$1 names, $2 owners, $3 TTLs, $4 lock timeout", s.renew.skip)
 	f.Add("Unlock: delete the owners' rows, and notify their waiters."+releases, s.delete)
 	f.Add("Unlock in all other cases, and report the leases that were lost."+waits+releases, s.release.skip)

@@ -17,6 +17,8 @@ import (
 // Without the parameter, only a server that accepts writes will do. And prefer-standby with several hosts applies only
 // as long as the store does nothing but read. A dashboard can use that setting to read from a standby, but a service
 // that shares the same connection string still needs its locks on the primary.
+//
+// Ignoring prefer-standby altogether would make programs that only read fail while there is no primary.
 type target struct {
 	requested    pgconn.ValidateConnectFunc // from target_session_attrs; nil if any server will do
 	standby      string                     // the value of that parameter if it asks for a standby, or ""

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/share"
 	"github.com/aaravsoft/leasehold/store"
-	"github.com/aaravsoft/leasehold/store/internal/flush"
 )
 
 // Acquire implements [store.Store]. The fencing token is assigned in the same transaction as the grant, so no other
@@ -18,7 +18,7 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 	if err := c.Validate(); err != nil {
 		return store.Lease{}, err
 	}
-	r, err := s.shared(ctx, s.grants, s.acquireStep(c))
+	r, err := s.batched(ctx, s.grants, s.acquireStep(c))
 	return r.Lease, cmp.Or(err, r.Err)
 }
 
@@ -34,18 +34,18 @@ func (t *tx) acquire(c store.Claim) (store.Result, error) {
 	if err != nil {
 		return store.Result{}, err
 	}
-	place, err := t.row(c.Place())
+	nextWaiter, err := t.row(c.Place())
 	if err != nil {
 		return store.Result{}, err
 	}
-	d := store.Decide(c, time.Unix(0, t.now.wall).UTC(), r.lease(t.now), place.lease(t.now))
+	d := store.Decide(c, time.Unix(0, t.now.wall).UTC(), r.lease(t.now), nextWaiter.lease(t.now))
 	switch {
 	case d.Place != nil:
 		// Listen needs the lock's name, and the name of the next-waiter row may contain only a shortened form of it.
 		d.Place.Metadata = c.Name
-		err = t.save(newRow(*d.Place, place, t.now))
+		err = t.save(newRow(*d.Place, nextWaiter, t.now))
 	case d.DropPlace:
-		err = t.delete(place)
+		err = t.delete(nextWaiter)
 	}
 	if err != nil {
 		return store.Result{}, err
@@ -90,7 +90,7 @@ func (s *Store) Release(ctx context.Context, claims []store.Claim) ([]store.Resu
 	if len(claims) != 1 || claims[0].ValidateKey() != nil {
 		return s.batch(ctx, opRelease, d, claims, store.Claim.ValidateKey, (*tx).release)
 	}
-	r, err := s.shared(ctx, q, releaseStep(claims[0]))
+	r, err := s.batched(ctx, q, releaseStep(claims[0]))
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (s *Store) Release(ctx context.Context, claims []store.Claim) ([]store.Resu
 
 // releaseQueue returns the queue for a release, and whether its commit has to wait for the disk.
 func (s *Store) releaseQueue(claims []store.Claim) (*queue, durability) {
-	if flush.Needed(claims) {
+	if share.NeedsFlush(claims) {
 		return s.releases, flushed
 	}
 	return s.quickReleases, unflushed
@@ -174,4 +174,27 @@ func (t *tx) release(c store.Claim) (store.Result, error) {
 		}
 	}
 	return store.Result{Lease: r.lease(t.now), Err: store.Lost(c, r.lease(t.now))}, err
+}
+
+// Finish implements [store.Finisher].
+func (s *Store) Finish(ctx context.Context, c store.Claim, hold time.Duration) (store.Lease, error) {
+	if err := errors.Join(c.ValidateKey(), store.ValidateHold(hold)); err != nil {
+		return store.Lease{}, err
+	}
+	result, err := s.batched(ctx, s.releases, func(t *tx) (store.Result, error) {
+		r, err := t.row(c.Name)
+		if err != nil {
+			return store.Result{}, err
+		}
+		if r != nil && r.owner == store.FinishedOwner(c.Owner) && r.left(t.now) > 0 {
+			return store.Result{Lease: r.lease(t.now)}, nil
+		}
+		if store.Lost(c, r.lease(t.now)) != nil || t.now.wall >= r.acquired+int64(hold) {
+			return t.release(c)
+		}
+		r.owner, r.renewed = store.FinishedOwner(c.Owner), t.now.wall
+		r.lasts(min(time.Duration(r.acquired+int64(hold)-t.now.wall), hold), t.now) // never longer than the minimum hold, even if the clock was set back
+		return store.Result{Lease: r.lease(t.now)}, t.save(r)
+	})
+	return result.Lease, cmp.Or(err, result.Err)
 }

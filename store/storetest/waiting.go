@@ -146,10 +146,10 @@ var waitingCases = []testCase{
 		for _, name := range []string{"job é", strings.Repeat("j", 200)} {
 			next := waiter(time.Minute)
 			next.Name = s.take(name).Name
-			placed := s.next(next, ruleNext)
+			becameNext := s.next(next, ruleNext)
 			rows, err := line.NextInLine(s.Context(), []string{name, "job è"})
 			require.NoError(s, err, ruleInLine)
-			if _, now := s.ask(claim(name, long), ruleNext); now.Sub(placed) < store.PlaceRenew { // else it may have expired
+			if _, now := s.ask(claim(name, long), ruleNext); now.Sub(becameNext) < store.PlaceRenew { // else it may have expired
 				require.Len(s, rows, 1, ruleInLine)
 				require.Equal(s, next.Owner, rows[name].Owner, ruleInLine)
 			}

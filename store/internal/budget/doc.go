@@ -9,7 +9,8 @@
 //
 //   - The process is busy: the server keeps responding, and many requests have to wait for each other.
 //   - The running calls are overdue. Their connections may be dead, so one more call, the probe, tries another
-//     connection. If the probe hangs too, the server is slow, and further connections would not help.
+//     connection. If the probe hangs too, the server is slow, and further connections would not help. The price is
+//     that acquisitions behind two dead connections in a row wait until one of those times out.
 //
 // Held locks come first. Renewals are served before releases, and releases before other calls. When all connections hang,
 // renewals may exceed the budget, and so may one release and one read.

@@ -1,5 +1,5 @@
-// Package dial opens the stores' TCP connections so that a dead one is noticed quickly. It also defines the timeouts
-// that all connection pools share.
+// Package dial opens the stores' TCP connections so that a dead one is noticed quickly, and its [Monitor] finds the dead
+// ones among a pool's idle connections. It also defines the timeouts that all connection pools share.
 //
 // Neither a firewall that drops a connection nor a machine that has lost power sends a reset. By default, TCP would
 // retransmit for about 15 minutes before it reports an error.

@@ -126,6 +126,9 @@ func (s *situation) decide() verdict {
 // mayFollow reports whether the store may use the only primary now. On another system or an earlier timeline, that
 // primary may be the result of an upgrade or a restore, but also a stray server beside a primary that is restarting. The
 // store therefore waits, unless the host of its last primary shows that this primary grants no more locks.
+//
+// The wait is limited. A new process accepts the only primary anyway, so refusing it forever would only force a
+// restart.
 func (s *situation) mayFollow(host int) bool {
 	last := s.reports[s.memory.host]
 	upgraded := host == s.memory.host && last.node.IsForeign(s.memory.primary)

@@ -60,6 +60,8 @@ type Single struct {
 
 // Admit applies [situation.mayFollow] to a new connection. It also waits before it accepts a node that has left its
 // cluster. A node that the store has never seen in a cluster may have been retired long ago, so it is accepted at once.
+//
+// Another system is not rejected for good, because an upgrade by logical replication looks exactly like that.
 func (s *Single) Admit(n Node) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

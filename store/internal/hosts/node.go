@@ -35,6 +35,8 @@ const (
 )
 
 // Node is what a server reports about itself. A server may refuse to reveal some facts, and those keep their zero value.
+//
+// Nodes are identified by these facts, because a host name may belong to a proxy.
 type Node struct {
 	// Server is equal for two hosts that lead to the same server, for example through two proxies.
 	Server string

@@ -155,7 +155,7 @@ func Survey(names []string, read func(name string) store.Lease) (found store.Sur
 	for _, name := range names {
 		row := read(name)
 		if row.Left == 0 {
-			if place := read(store.Place(name)); place.Left == 0 || place.Left > limits.LongestPlace {
+			if nextWaiter := read(store.Place(name)); nextWaiter.Left == 0 || nextWaiter.Left > limits.LongestPlace {
 				found.Free = append(found.Free, name)
 			}
 			continue

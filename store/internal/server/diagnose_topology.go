@@ -104,6 +104,8 @@ func (q *Quorum) diagnoseFailover() store.Finding {
 }
 
 // Description is what a node reports about itself.
+//
+// A host name cannot identify a node, because it may belong to a proxy.
 type Description struct {
 	Name       string // identifies the server
 	Replica    bool   // it is not a primary

@@ -13,7 +13,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/limits"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/budget"
-	"github.com/aaravsoft/leasehold/store/internal/liveness"
+	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
 // borrowedSessions takes sessions from the application's [sql.DB], whose settings must not be changed. That pool opens
@@ -248,8 +248,8 @@ func (b *borrowedSessions) closeIdle() {
 	}
 }
 
-// takeIdle takes the idle connections out of the pool, for a [liveness.Monitor].
-func (b *borrowedSessions) takeIdle() (pings []liveness.Ping, full bool) {
+// takeIdle takes the idle connections out of the pool, for a [dial.Monitor].
+func (b *borrowedSessions) takeIdle() (pings []dial.Ping, full bool) {
 	full = isFull(b.db.Stats())
 	for _, s := range b.idle() {
 		pings = append(pings, func(ctx context.Context) {

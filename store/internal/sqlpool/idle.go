@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aaravsoft/leasehold/store/internal/liveness"
+	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
 func (o *ownSessions) closeIdle() {
@@ -14,8 +14,8 @@ func (o *ownSessions) closeIdle() {
 	o.closeIdleIf(func(*session) bool { return true })
 }
 
-// takeIdle takes the idle sessions out of the pool, for a [liveness.Monitor].
-func (o *ownSessions) takeIdle() (pings []liveness.Ping, full bool) {
+// takeIdle takes the idle sessions out of the pool, for a [dial.Monitor].
+func (o *ownSessions) takeIdle() (pings []dial.Ping, full bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, s := range o.idle {

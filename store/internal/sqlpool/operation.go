@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// SharedWait is the lock timeout of a statement for which other callers are waiting. Batched statements skip locked
+	// BatchWait is the lock timeout of a statement for which other callers are waiting. Batched statements skip locked
 	// rows where they can, but not every server supports that. It is also the minimum time before those callers get an
 	// additional statement.
-	SharedWait = share.Briefly
+	BatchWait = share.Briefly
 
 	// parts is the number of groups into which the callers of a failed statement are split.
 	parts = 8
@@ -96,14 +96,14 @@ type Exchange[A any] struct {
 
 // NewOperation returns an operation on a pool.
 func NewOperation[R, A any](p *Pool, s Statements[R, A]) *Operation[R, A] {
-	o := &Operation[R, A]{pool: p, statements: s, awaiting: semaphore.NewWeighted(int64(max(1, p.shares.ordinary/2-share.Slots)))}
+	o := &Operation[R, A]{pool: p, statements: s, awaiting: semaphore.NewWeighted(int64(max(1, p.quotas.ordinary/2-share.Slots)))}
 	o.queue = o.newQueue()
 	return o
 }
 
 func (o *Operation[R, A]) newQueue() *share.Queue[R, reply[R, A]] {
 	return &share.Queue[R, reply[R, A]]{
-		Op: o.statements.Op, Send: o.send, Slots: share.Slots, Overdue: SharedWait,
+		Op: o.statements.Op, Send: o.send, Slots: share.Slots, Overdue: BatchWait,
 		// Many collations ignore case, so names that differ only in case are never batched together. If a collation
 		// equates names in some other way, the statement fails and is split until those names are apart.
 		Key: func(c R) string { return strings.ToLower(o.statements.Name(c)) },
@@ -219,8 +219,8 @@ func (o *Operation[R, A]) send(ctx context.Context, take func() []R) ([]reply[R,
 			e := o.statements.One(claims[0])
 			// Only a caller that is alone may wait long for a locked row while it occupies a slot of the queue. Locked
 			// rows therefore never block all slots.
-			if hurried = o.callers.Load() > 1 && e.Wait > SharedWait; hurried {
-				e.Wait = SharedWait
+			if hurried = o.callers.Load() > 1 && e.Wait > BatchWait; hurried {
+				e.Wait = BatchWait
 			}
 			return e, 1
 		})

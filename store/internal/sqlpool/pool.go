@@ -31,7 +31,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/budget"
-	"github.com/aaravsoft/leasehold/store/internal/liveness"
+	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
 // DefaultMaxConns is the default size of a pool.
@@ -53,11 +53,11 @@ type Pool struct {
 	borrowed bool // db belongs to the application
 	sessions sessions
 
-	shares shares
+	quotas quotas
 	budget *budget.Budget
 
 	history servererr.History
-	monitor *liveness.Monitor
+	monitor *dial.Monitor
 
 	open   context.Context // canceled by Close
 	cancel context.CancelFunc
@@ -70,7 +70,7 @@ func Open(c driver.Connector, cfg Config) *Pool {
 	size := cmp.Or(cfg.MaxConns, DefaultMaxConns)
 	own := newOwnSessions(c, cfg.Engine, size)
 	p := newPool(own.db, own, cfg, thirds(size))
-	p.life, p.monitor = own.ctx, liveness.New(own.ctx, own.takeIdle)
+	p.life, p.monitor = own.ctx, dial.NewMonitor(own.ctx, own.takeIdle)
 	return p
 }
 
@@ -79,26 +79,26 @@ func Open(c driver.Connector, cfg Config) *Pool {
 func Borrow(db *sql.DB, cfg Config) *Pool {
 	l := thirds(cmp.Or(cfg.MaxConns, DefaultMaxConns))
 	if open := db.Stats().MaxOpenConnections; open > 0 {
-		l = shares{all: min(l.all, open), notRenewals: min(l.notRenewals, open), ordinary: min(l.ordinary, open-1)}
+		l = quotas{all: min(l.all, open), notRenewals: min(l.notRenewals, open), ordinary: min(l.ordinary, open-1)}
 	}
 	borrowed := newBorrowedSessions(db, cfg.Engine)
 	p := newPool(db, borrowed, cfg, l)
-	p.borrowed, p.monitor = true, liveness.New(p.open, borrowed.takeIdle)
+	p.borrowed, p.monitor = true, dial.NewMonitor(p.open, borrowed.takeIdle)
 	return p
 }
 
-// shares says how many sessions may be used by all calls, by all calls except renewals, and by ordinary calls. Each
+// quotas says how many sessions may be used by all calls, by all calls except renewals, and by ordinary calls. Each
 // group gets at least one.
-type shares struct{ all, notRenewals, ordinary int }
+type quotas struct{ all, notRenewals, ordinary int }
 
 // thirds reserves a third of the sessions for renewals, and another third for renewals and releases.
-func thirds(size int) shares {
+func thirds(size int) quotas {
 	third := max(1, size/3)
-	return shares{all: size, notRenewals: size - third, ordinary: third}
+	return quotas{all: size, notRenewals: size - third, ordinary: third}
 }
 
-func newPool(db *sql.DB, s sessions, cfg Config, l shares) *Pool {
-	p := &Pool{engine: cfg.Engine, table: cfg.Table, db: db, sessions: s, shares: l}
+func newPool(db *sql.DB, s sessions, cfg Config, l quotas) *Pool {
+	p := &Pool{engine: cfg.Engine, table: cfg.Table, db: db, sessions: s, quotas: l}
 	if cfg.Replica {
 		p.history.Limit = servererr.MaxReplicaOutage
 		l.notRenewals = min(l.notRenewals, l.all-1) // on a replica, these calls confirm grants
@@ -111,7 +111,7 @@ func newPool(db *sql.DB, s sessions, cfg Config, l shares) *Pool {
 }
 
 // MaxConns returns the number of sessions that the pool may use.
-func (p *Pool) MaxConns() int { return p.shares.all }
+func (p *Pool) MaxConns() int { return p.quotas.all }
 
 // Borrowed reports whether the connections belong to the application.
 func (p *Pool) Borrowed() bool { return p.borrowed }

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/startup"
+	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -19,7 +19,7 @@ func (s *Settings) retry(ctx context.Context, attempt func(context.Context) erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Wait)
 	defer cancel()
-	return startup.Retry(ctx, attempt)
+	return servererr.AwaitStartup(ctx, attempt)
 }
 
 // awaitServer waits until the server responds, if --wait-for-store is set. An error such as a missing table or a wrong

@@ -1,4 +1,4 @@
-package mysqldsn
+package mysql
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ import (
 )
 
 // leadsTo describes the server, the credentials and the encryption that a connection would use.
-func leadsTo(t *testing.T, a *Address) string {
+func leadsTo(t *testing.T, a *address) string {
 	if a.Hosts != nil {
 		var each []string
 		for _, host := range a.Hosts {
@@ -64,7 +64,7 @@ func TestAddressLeadsWhereItSays(t *testing.T) {
 		"app@unix(/run/mysqld.sock)/shop?strict=true":        "app asked unix /run/mysqld.sock shop preferred",
 		"app:@cloudsql-mysql(project:region:db)/shop":        "app asked cloudsql-mysql project:region:db shop preferred",
 	} {
-		a, err := Parse(text, "", secret.Fixed("asked"))
+		a, err := parseAddress(text, "", secret.Fixed("asked"))
 		if assert.NoError(t, err, text) {
 			assert.Equal(t, want, leadsTo(t, a), text)
 		}
@@ -113,7 +113,7 @@ func TestAddressIsRefusedWithoutItsPassword(t *testing.T) {
 		"mysql://app:S3cret@db/shop?ssl-ca=address.go":              "no certificate",
 		"mysql://app:S3cret@db/shop?ssl-cert=address.go":            "a certificate and its key",
 	} {
-		_, err := Parse(text, "", nil)
+		_, err := parseAddress(text, "", nil)
 		if assert.ErrorIs(t, err, store.ErrInvalid, text) {
 			assert.ErrorContains(t, err, want, text)
 			assert.NotRegexp(t, "S3|cret", err.Error(), text)
@@ -124,12 +124,12 @@ func TestAddressIsRefusedWithoutItsPassword(t *testing.T) {
 func TestVariablesOfTheServerAreOnlyNamed(t *testing.T) {
 	for _, variable := range []string{"sql_mode=TRADITIONAL", "SQL_MODE=%27ANSI%2CSTRICT_ALL_TABLES%27", "sessionVariables=sql_mode=ANSI", "time_zone=UTC"} {
 		for _, server := range []string{"mysql://app@db/shop?", "app:pw@tcp(db)/shop?"} {
-			a, err := Parse(server+variable, "", nil)
+			a, err := parseAddress(server+variable, "", nil)
 			require.NoError(t, err, variable)
 			assert.Contains(t, a.Warnings.Advice(), "is not used", variable)
 		}
 	}
-	_, err := Parse("mysql://app@db/shop?sql-mode=REQUIRED", "", nil)
+	_, err := parseAddress("mysql://app@db/shop?sql-mode=REQUIRED", "", nil)
 	assert.ErrorContains(t, err, "does not take the encryption", "that is a typing error")
 }
 
@@ -138,7 +138,7 @@ func TestCheckWithoutAnAuthorityIsWarnedOf(t *testing.T) {
 		"ssl-mode=VERIFY_CA": true, "verifyServerCertificate=true": true,
 		"ssl-mode=VERIFY_IDENTITY": false, "ssl-mode=VERIFY_CA&tls=true": false, "ssl-mode=REQUIRED": false, "": false,
 	} {
-		a, err := Parse("mysql://app@db/shop?"+parameter, "", nil)
+		a, err := parseAddress("mysql://app@db/shop?"+parameter, "", nil)
 		require.NoError(t, err)
 		assert.Equal(t, warns, a.AnyCertificate(), parameter)
 		assert.Equal(t, warns, strings.Contains(a.Warnings.Advice(), "ssl-ca=FILE"), parameter)
@@ -146,7 +146,7 @@ func TestCheckWithoutAnAuthorityIsWarnedOf(t *testing.T) {
 }
 
 func TestParameterWithoutEffectIsNamed(t *testing.T) {
-	a, err := Parse("mysql://app@db/shop?serverTimezone=UTC&charset=utf8mb4&connection_limit=5", "", nil)
+	a, err := parseAddress("mysql://app@db/shop?serverTimezone=UTC&charset=utf8mb4&connection_limit=5", "", nil)
 	require.NoError(t, err)
 	require.Len(t, a.Warnings, 2)
 	require.Contains(t, a.Warnings[0].Found, `"servertimezone" is not used`)

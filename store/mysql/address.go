@@ -1,6 +1,4 @@
-// Package mysqldsn converts a MySQL or MariaDB connection string into a configuration for go-sql-driver/mysql. The
-// driver itself does not accept URLs, and does not know the parameters of the mysql client or of JDBC.
-package mysqldsn
+package mysql
 
 import (
 	"cmp"
@@ -17,10 +15,11 @@ import (
 	"github.com/aaravsoft/leasehold/internal/secret"
 )
 
-var dialect = dsn.MySQL
+// This file converts a MySQL or MariaDB connection string into a configuration for go-sql-driver/mysql. The
+// driver itself does not accept URLs, and does not know the parameters of the mysql client or of JDBC.
 
-// Address is a validated connection string.
-type Address struct {
+// address is a validated connection string.
+type address struct {
 	Server, Database string
 	AllowReplica     bool // reads accept a read-only server
 	Warnings         dsn.Warnings
@@ -29,9 +28,9 @@ type Address struct {
 	// connection string leaves that to the store.
 	RequireCluster *bool
 
-	// Hosts has one Address for each host if the connection string names several. In that case, call Login only on
+	// Hosts has one address for each host if the connection string names several. In that case, call Login only on
 	// these.
-	Hosts []*Address
+	Hosts []*address
 
 	login      *mysql.Config // has no TLS settings, unless the application has registered them with the driver
 	encryption *encryption
@@ -42,18 +41,18 @@ type Address struct {
 // parameters would either change the meaning of the store's statements or have no effect on them.
 var passedOn = []string{"allowCleartextPasswords", "allowNativePasswords", "allowOldPasswords", "serverPubKey", "timeout", "compress", "connectionAttributes"}
 
-// Parse validates a URL or a native DSN. It does not connect. schema is the database that contains the lock table, or
+// parseAddress validates a URL or a native DSN. It does not connect. schema is the database that contains the lock table, or
 // "" for the one in the connection string. password may be nil, and is used only if the connection string has no
 // password.
-func Parse(text, schema string, password secret.Source) (*Address, error) {
-	u, network, servers, err := split(dsn.Trim(text))
+func parseAddress(text, schema string, password secret.Source) (*address, error) {
+	u, network, servers, err := splitAddress(dsn.Trim(text))
 	if err != nil {
 		return nil, err
 	}
 	if u.Path == "" {
-		return nil, dialect.Refuse("it names no database")
+		return nil, dsn.MySQL.Refuse("it names no database")
 	}
-	a := &Address{Server: strings.Join(servers, ","), Database: u.Path, Warnings: u.Warnings}
+	a := &address{Server: strings.Join(servers, ","), Database: u.Path, Warnings: u.Warnings}
 	if a.encryption, err = readEncryption(u); err != nil {
 		return nil, err
 	}
@@ -62,13 +61,13 @@ func Parse(text, schema string, password secret.Source) (*Address, error) {
 	}
 	if value, found := u.Param("allow-replica"); found {
 		if a.AllowReplica, err = strconv.ParseBool(value); err != nil {
-			return nil, dialect.Refuse("allow-replica must be true or false")
+			return nil, dsn.MySQL.Refuse("allow-replica must be true or false")
 		}
 	}
 	if value, found := u.Param("require-cluster"); found {
 		required, err := strconv.ParseBool(value)
 		if err != nil {
-			return nil, dialect.Refuse("require-cluster must be true or false")
+			return nil, dsn.MySQL.Refuse("require-cluster must be true or false")
 		}
 		a.RequireCluster = &required
 	}
@@ -78,14 +77,14 @@ func Parse(text, schema string, password secret.Source) (*Address, error) {
 			query.Set(key, value)
 		}
 	}
-	var hosts []*Address
+	var hosts []*address
 	for _, server := range servers {
 		one := *a
 		// The driver needs the host name to complete a registered TLS configuration. Its error is not passed on,
 		// because it would show the value of a parameter.
 		host, port, _ := net.SplitHostPort(server)
 		if one.login, err = mysql.ParseDSN("tcp(" + net.JoinHostPort(host, port) + ")/?" + query.Encode()); err != nil {
-			return nil, dialect.Refuse("the driver does not accept the value of tls, %s", strings.Join(passedOn, ", "))
+			return nil, dsn.MySQL.Refuse("the driver does not accept the value of tls, %s", strings.Join(passedOn, ", "))
 		}
 		one.login.Net, one.login.Addr, one.login.DBName, one.login.User = network, server, u.Path, u.Login.Username()
 		if one.login.Passwd, _ = u.Login.Password(); one.login.Passwd == "" {
@@ -97,8 +96,8 @@ func Parse(text, schema string, password secret.Source) (*Address, error) {
 		a = hosts[0]
 	}
 	host, port, _ := net.SplitHostPort(servers[0])
-	warnings, err := dialect.Review(text, u.Params, dsn.Destination{
-		Host: host, Port: port, Database: u.Path, Schema: cmp.Or(schema, u.Path), Encrypted: a.encryption.mode >= required,
+	warnings, err := dsn.MySQL.Review(text, u.Params, dsn.Destination{
+		Host: host, Port: port, Database: u.Path, Schema: cmp.Or(schema, u.Path), Encrypted: a.encryption.tlsMode >= required,
 	})
 	a.Warnings.Add(warnings...)
 	return a, err
@@ -106,7 +105,7 @@ func Parse(text, schema string, password secret.Source) (*Address, error) {
 
 // Login returns the driver's configuration for one new connection, with the current password and certificates. The
 // configuration allows several statements in one request.
-func (a *Address) Login(ctx context.Context) (login *mysql.Config, err error) {
+func (a *address) Login(ctx context.Context) (login *mysql.Config, err error) {
 	login = a.login.Clone()
 	login.Logger = &mysql.NopLogger{} // the driver would write to standard error
 	a.encryption.refresh(login)
@@ -119,36 +118,36 @@ func (a *Address) Login(ctx context.Context) (login *mysql.Config, err error) {
 // scheme matches the beginning of a URL, which the driver would mistake for a user and a password.
 var scheme = regexp.MustCompile(`^[\w+:]+://`)
 
-// split parses either form of connection string. It returns the credentials, the database and the parameters as a URL,
+// splitAddress parses either form of connection string. It returns the credentials, the database and the parameters as a URL,
 // along with the network and the addresses of the servers.
-func split(text string) (u dsn.URL, network string, servers []string, err error) {
+func splitAddress(text string) (u dsn.URL, network string, servers []string, err error) {
 	if parts := dsn.MySQLDriverForm.FindStringSubmatch(text); parts != nil && !scheme.MatchString(text) {
 		// The credentials are taken literally, as the driver does. Its own parser is not used, because its errors can
 		// show part of the password.
-		if u, err = dialect.ParseURL("mysql:///" + parts[5]); err == nil && (u.Login != nil || socketOf(u) != "") {
-			err = dialect.Refuse("in the driver's form, the login and the server must not be parameters")
+		if u, err = dsn.MySQL.ParseURL("mysql:///" + parts[5]); err == nil && (u.Login != nil || socketOf(u) != "") {
+			err = dsn.MySQL.Refuse("in the driver's form, the login and the server must not be parameters")
 		}
 		u.Login, u.Host, network = url.UserPassword(parts[1], parts[2]), parts[4], parts[3]
 	} else {
-		u, err = dialect.ParseURL(text)
+		u, err = dsn.MySQL.ParseURL(text)
 		network = "tcp"
 	}
 	switch socket := socketOf(u); {
 	case err != nil:
 		return u, "", nil, err
 	case socket != "" && u.Host != "" && u.Host != "localhost":
-		return u, "", nil, dialect.Refuse("it names a socket and a host: remove one")
+		return u, "", nil, dsn.MySQL.Refuse("it names a socket and a host: remove one")
 	case socket != "":
 		return u, "unix", []string{socket}, nil
 	case u.Host == "" || u.Host[0] == ':':
-		return u, "", nil, dialect.Refuse("it names no server")
+		return u, "", nil, dsn.MySQL.Refuse("it names no server")
 	case network != "tcp":
 		return u, network, []string{u.Host}, nil
 	}
 	for host := range strings.SplitSeq(u.Host, ",") {
 		server := url.URL{Host: host}
 		if server.Hostname() == "" || host != u.Host && strings.Contains(host, " ") {
-			return u, "", nil, dialect.Refuse("one of its hosts is empty, or has a blank in it")
+			return u, "", nil, dsn.MySQL.Refuse("one of its hosts is empty, or has a blank in it")
 		}
 		servers = append(servers, net.JoinHostPort(server.Hostname(), cmp.Or(server.Port(), "3306")))
 	}

@@ -1,8 +1,4 @@
-// Package startup waits for a database that is not available yet.
-//
-// A service often starts before its database or the proxy in its pod, and a serverless database can take a minute to
-// resume. The caller says how long it is willing to wait by giving its context a deadline.
-package startup
+package servererr
 
 import (
 	"context"
@@ -11,38 +7,42 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/backoff"
-	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// refusalPauses lists the pauses before further attempts at a refused login. There are only two, because the password may
+// This file waits for a database that is not available yet.
+//
+// A service often starts before its database or the proxy in its pod, and a serverless database can take a minute to
+// resume. The caller says how long it is willing to wait by giving its context a deadline.
+
+// loginPauses lists the pauses before further attempts at a refused login. There are only two, because the password may
 // really be wrong, and a server may lock the account after a few failures.
-var refusalPauses = []time.Duration{5 * time.Second, 20 * time.Second}
+var loginPauses = []time.Duration{5 * time.Second, 20 * time.Second}
 
 type noticeKey struct{}
 
-// WithNotice returns a context with which [Retry] calls waiting when it begins to wait, and passes it the cause.
-func WithNotice(ctx context.Context, waiting func(error)) context.Context {
+// WithStartupNotice returns a context with which [AwaitStartup] calls waiting when it begins to wait, and passes it the cause.
+func WithStartupNotice(ctx context.Context, waiting func(error)) context.Context {
 	return context.WithValue(ctx, noticeKey{}, waiting)
 }
 
-// Retry calls attempt until it returns anything other than [store.ErrUnavailable], or until ctx is done. If ctx has no
-// deadline, Retry makes a single attempt, so that a program with a mistyped host name does not hang forever.
+// AwaitStartup calls attempt until it returns anything other than [store.ErrUnavailable], or until ctx is done. If ctx has no
+// deadline, AwaitStartup makes a single attempt, so that a program with a mistyped host name does not hang forever.
 //
-// A server that is starting may refuse the right password, as SQL Server does in a container. So Retry repeats a refused
+// A server that is starting may refuse the right password, as SQL Server does in a container. So AwaitStartup repeats a refused
 // login twice, but only if it has seen the server unavailable before.
 //
-// When Retry gives up on an unavailable server, its error matches both [store.ErrUnavailable] and the error of ctx.
-func Retry(ctx context.Context, attempt func(context.Context) error) error {
+// When AwaitStartup gives up on an unavailable server, its error matches both [store.ErrUnavailable] and the error of ctx.
+func AwaitStartup(ctx context.Context, attempt func(context.Context) error) error {
 	deadline, limited := ctx.Deadline()
 	if !limited {
 		return attempt(ctx)
 	}
-	began, pauses := time.Now(), refusalPauses
+	began, pauses := time.Now(), loginPauses
 	var last *store.UnavailableError
 	for failures := 0; ; failures++ {
 		err := attempt(ctx)
-		if last != nil && len(pauses) > 0 && servererr.IsRefusal(err) {
+		if last != nil && len(pauses) > 0 && IsRefusal(err) {
 			if !backoff.Sleep(ctx, min(pauses[0], time.Until(deadline)*3/4)) { // the attempt needs some time too
 				return err
 			}

@@ -8,18 +8,18 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// batch is the multi-statement SQL of one round trip. It has two equivalent forms, for a single claim and for a list of
+// batchText is the multi-statement SQL of one round trip. It has two equivalent forms, for a single claim and for a list of
 // claims.
-type batch struct{ one, many string }
+type batchText struct{ one, many string }
 
-// batch builds both forms of a batch. Its FOR UPDATE waits up to a second for a row that another session has locked.
-func (t table) batch(build func(form) string) batch {
-	return batch{one: t.fill(build(oneClaim)), many: t.fill(build(manyClaims))}
+// batchText builds both forms of a batch. Its FOR UPDATE waits up to a second for a row that another session has locked.
+func (t table) batchText(build func(form) string) batchText {
+	return batchText{one: t.fill(build(oneClaim)), many: t.fill(build(manyClaims))}
 }
 
-// skipping is like [table.batch], but the batch skips locked rows.
-func (t table) skipping(build func(form) string) batch {
-	return batch{one: t.fill(build(oneClaim.skipping())), many: t.fill(build(manyClaims.skipping()))}
+// skipping is like [table.batchText], but the batch skips locked rows.
+func (t table) skipping(build func(form) string) batchText {
+	return batchText{one: t.fill(build(oneClaim.skipping())), many: t.fill(build(manyClaims.skipping()))}
 }
 
 // form holds the SQL fragments with which a batch refers to its claims. Each batch is written once, in terms of a form,
@@ -27,13 +27,13 @@ func (t table) skipping(build func(form) string) batch {
 type form struct {
 	single bool
 
-	name, place, owner, other, note, ttl, waited string // the decoded fields of a claim; see [columns]
+	name, nextWaiter, owner, other, note, ttl, waited string // the decoded fields of a claim; see [columns]
 
 	claims string // a table with a row for each claim
 	join   string // joins the claims to the table that follows
 
-	numbers            string // an aggregate that lists the numbers of the claims that a statement has matched, or NULL
-	isChosen, isPlaced string // the claim's number is in @chosen, or in @placed
+	numbers                string // an aggregate that lists the numbers of the claims that a statement has matched, or NULL
+	isChosen, isNextWaiter string // the claim's number is in @chosen, or in @next_waiters
 
 	noOther, otherDiffers string // the other owner is empty, or is not the owner
 
@@ -44,9 +44,9 @@ type form struct {
 // needs about half the time.
 var oneClaim = form{
 	single: true,
-	name:   `(@name)`, place: `@place`, owner: `(@owner)`, other: `(@other)`, note: `(@note)`, ttl: `@ttl`, waited: `@waited`,
+	name:   `(@name)`, nextWaiter: `@waiter_row`, owner: `(@owner)`, other: `(@other)`, note: `(@note)`, ttl: `@ttl`, waited: `@waited`,
 	claims:  `DUAL`,
-	numbers: `IF(COUNT(*) > 0, 1, NULL)`, isChosen: `(@chosen)`, isPlaced: `(@placed)`,
+	numbers: `IF(COUNT(*) > 0, 1, NULL)`, isChosen: `(@chosen)`, isNextWaiter: `(@next_waiters)`,
 	noOther: `@other = ''`, otherDiffers: `@other <> @owner`,
 }
 
@@ -54,9 +54,9 @@ var oneClaim = form{
 // can derive it, because each statement parses the whole list.
 var manyClaims = form{
 	name: `UNHEX(c.name)`, owner: `UNHEX(c.owner)`, other: `UNHEX(c.other)`, note: `UNHEX(c.note)`, ttl: `c.ttl`, waited: `c.waited`,
-	place:  `IF(c.place = '', CONCAT({places}, UNHEX(c.name)), UNHEX(c.place))`,
-	claims: `{claims}`, join: `{claims} STRAIGHT_JOIN `,
-	numbers: `GROUP_CONCAT(c.i)`, isChosen: `FIND_IN_SET(c.i, @chosen)`, isPlaced: `FIND_IN_SET(c.i, @placed)`,
+	nextWaiter: `IF(c.waiter_row = '', CONCAT({waiter prefix}, UNHEX(c.name)), UNHEX(c.waiter_row))`,
+	claims:     `{claims}`, join: `{claims} STRAIGHT_JOIN `,
+	numbers: `GROUP_CONCAT(c.i)`, isChosen: `FIND_IN_SET(c.i, @chosen)`, isNextWaiter: `FIND_IN_SET(c.i, @next_waiters)`,
 	noOther: `c.other = ''`, otherDiffers: `c.other <> c.owner`,
 }
 
@@ -68,7 +68,7 @@ func (f form) skipping() form {
 // columns are the fields of a claim in @claims, which [entry] explains. They are hex-encoded, so they are twice as long
 // as the table's columns.
 var columns = []struct{ name, kind string }{
-	{"name", "VARBINARY(1200)"}, {"place", "VARBINARY(1200)"},
+	{"name", "VARBINARY(1200)"}, {"waiter_row", "VARBINARY(1200)"},
 	{"owner", "VARBINARY(768)"}, {"other", "VARBINARY(768)"}, {"note", "VARBINARY(6144)"},
 	{"ttl", "BIGINT"}, {"waited", "BIGINT"},
 }
@@ -92,7 +92,7 @@ func (t table) fill(sql string) string {
 		statements[i] = strings.ReplaceAll(s, "{claims}", claimsFor(s))
 	}
 	return strings.NewReplacer("{table}", t.String(), "{tokens}", t.tokens().String(),
-		"{now}", "CAST(@now AS DATETIME(6))", "{places}", literal(store.Place("")), "{batch}", fmt.Sprint(store.MaxBatch),
-		"{live place}", fmt.Sprint("TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), p.expires) BETWEEN 1 AND ", limits.LongestPlace.Microseconds()),
+		"{now}", "CAST(@now AS DATETIME(6))", "{waiter prefix}", literal(store.Place("")), "{batch}", fmt.Sprint(store.MaxBatch),
+		"{live waiter}", fmt.Sprint("TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), p.expires) BETWEEN 1 AND ", limits.LongestPlace.Microseconds()),
 	).Replace(strings.Join(statements, ""))
 }

@@ -34,15 +34,15 @@ func atOnce(n int, f func(i int)) {
 func TestBatchedStatementsGiveEachCallerItsResponse(t *testing.T) {
 	for _, rcsi := range []bool{false, true} {
 		bubble(t, fmt.Sprint("READ_COMMITTED_SNAPSHOT ", rcsi), func(t *testing.T) {
-			r := newSharing(t)
+			r := newBatching(t)
 			r.sim.Node.SetRCSI(rcsi)
-			sharedCases(t, r.Store, func(calls func()) int { return requests(r.sim, calls) })
+			batchedCases(t, r.Store, func(calls func()) int { return requests(r.sim, calls) })
 		})
 	}
 }
 
-// sharedCases also runs on real servers. sent counts the requests that some calls send.
-func sharedCases(t *testing.T, st *mssql.Store, sent func(calls func()) int) {
+// batchedCases also runs on real servers. sent counts the requests that some calls send.
+func batchedCases(t *testing.T, st *mssql.Store, sent func(calls func()) int) {
 	const n = 60
 	ctx := t.Context()
 	texts := []string{"", "plain", "<a&b> \u2028 größe 😼", `{"path":"C:\\"}`, "null", "007"}
@@ -97,7 +97,7 @@ func sharedCases(t *testing.T, st *mssql.Store, sent func(calls func()) int) {
 
 func TestRepeatedStatementsGiveEachCallerItsResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newSharing(t)
+		r := newBatching(t)
 		repeatedCases(t, r.Store, database(t, r.sim))
 	})
 }
@@ -140,28 +140,28 @@ func repeatedCases(t *testing.T, st *mssql.Store, db *sql.DB) {
 	}
 }
 
-// sharing is a store with warm sessions, whose statements take a millisecond of fake time.
-type sharing struct {
+// batching is a store with warm sessions, whose statements take a millisecond of fake time.
+type batching struct {
 	*mssql.Store
 	t   *testing.T
 	sim *mssqlsim.Server
 }
 
-func newSharing(t *testing.T) *sharing {
+func newBatching(t *testing.T) *batching {
 	sim := server(t)
 	st := warm(t, sim)
 	grant(t, st, claim("first", time.Hour))
 	synctest.Wait() // for the sweep
 	sim.SetPace(mssqlsim.Pace{Request: time.Millisecond})
-	return &sharing{st, t, sim}
+	return &batching{st, t, sim}
 }
 
-func (r *sharing) acquire(c store.Claim) error {
+func (r *batching) acquire(c store.Claim) error {
 	_, err := r.Acquire(r.t.Context(), c)
 	return err
 }
 
-func (r *sharing) release(c store.Claim) error {
+func (r *batching) release(c store.Claim) error {
 	results, err := r.Release(r.t.Context(), []store.Claim{c})
 	if err != nil {
 		return err
@@ -169,13 +169,13 @@ func (r *sharing) release(c store.Claim) error {
 	return results[0].Err
 }
 
-func (r *sharing) finish(c store.Claim) error {
+func (r *batching) finish(c store.Claim) error {
 	_, err := r.Finish(r.t.Context(), c, time.Hour)
 	return err
 }
 
 // together starts a call for each claim, so that they share one statement. It returns a channel for each error.
-func (r *sharing) together(call func(store.Claim) error, claims ...store.Claim) (errs []chan error) {
+func (r *batching) together(call func(store.Claim) error, claims ...store.Claim) (errs []chan error) {
 	var calls sync.WaitGroup
 	r.t.Cleanup(calls.Wait)
 	for range mssql.Slots { // these keep the others waiting, and end one after the other
@@ -192,9 +192,9 @@ func (r *sharing) together(call func(store.Claim) error, claims ...store.Claim) 
 
 func TestOneClaimDoesNotHarmItsNeighbors(t *testing.T) {
 	a, b := claim("a", time.Hour), claim("b", time.Hour)
-	for name, call := range map[string]func(*sharing, store.Claim) error{"Acquire": (*sharing).acquire, "Release": (*sharing).release, "Finish": (*sharing).finish} {
+	for name, call := range map[string]func(*batching, store.Claim) error{"Acquire": (*batching).acquire, "Release": (*batching).release, "Finish": (*batching).finish} {
 		bubble(t, name+" beside a fenced row", func(t *testing.T) {
-			r := newSharing(t)
+			r := newBatching(t)
 			grant(t, r, b)
 			tx := begin(t, database(t, r.sim), sql.LevelReadCommitted)
 			require.NoError(t, r.Fence(t.Context(), tx, grant(t, r, a)))
@@ -207,7 +207,7 @@ func TestOneClaimDoesNotHarmItsNeighbors(t *testing.T) {
 		})
 	}
 	bubble(t, "a text that the server refuses", func(t *testing.T) {
-		r := newSharing(t)
+		r := newBatching(t)
 		bad := func(s tds.Subject) bool { return containsParameter(s, b.Owner) }
 		r.sim.Wire.Inject(tds.Fault{Match: tds.Match{Func: bad}, Place: tds.AtRequest, Effect: tds.Fail(tds.Message{Number: 2628, Class: 16})})
 		errs := r.together(r.acquire, a, b)
@@ -215,7 +215,7 @@ func TestOneClaimDoesNotHarmItsNeighbors(t *testing.T) {
 		assert.ErrorIs(t, <-errs[1], store.ErrMisconfigured)
 	})
 	bubble(t, "a lost race rolls the statement back, and its rows have refused no claim", func(t *testing.T) {
-		r := newSharing(t)
+		r := newBatching(t)
 		other := open(t, r.sim)
 		gate := r.sim.Node.Gate(engine.RowVersionDrawn, engine.Match{Contains: "@past, c.m"})
 		errs := r.together(r.acquire, a, b, claim("c", time.Hour))
@@ -232,7 +232,7 @@ func TestOneClaimDoesNotHarmItsNeighbors(t *testing.T) {
 	})
 }
 
-func TestNeighborsOfAFailedClaimStillShareStatements(t *testing.T) {
+func TestNeighborsOfAFailedClaimAreStillBatched(t *testing.T) {
 	for name, c := range map[string]struct {
 		number int32
 		times  int
@@ -243,7 +243,7 @@ func TestNeighborsOfAFailedClaimStillShareStatements(t *testing.T) {
 		"an unknown error": {number: 537, want: store.ErrUnavailable},
 	} {
 		bubble(t, name, func(t *testing.T) {
-			r, claims := newSharing(t), make([]store.Claim, 200)
+			r, claims := newBatching(t), make([]store.Claim, 200)
 			for i := range claims {
 				claims[i] = claim(fmt.Sprint("order/", i), time.Hour)
 			}
@@ -269,7 +269,7 @@ func TestNeighborsOfAFailedClaimStillShareStatements(t *testing.T) {
 
 func TestReleasesOfLockedRowsLeaveRoomForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newSharing(t)
+		r := newBatching(t)
 		tx := begin(t, database(t, r.sim), sql.LevelReadCommitted)
 		var blocked sync.WaitGroup
 		for i := range 20 {
@@ -288,7 +288,7 @@ func TestReleasesOfLockedRowsLeaveRoomForOthers(t *testing.T) {
 
 func TestTakeoversOfLockedRowsLeaveRoomForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newSharing(t)
+		r := newBatching(t)
 		tx := begin(t, database(t, r.sim), sql.LevelReadCommitted)
 		fenced := make([]store.Claim, 20)
 		for i := range fenced {
@@ -315,7 +315,7 @@ func containsParameter(s tds.Subject, text string) bool {
 	return slices.ContainsFunc(s.Request.Params, func(p tds.Param) bool { return strings.Contains(fmt.Sprint(p.Value), text) })
 }
 
-func TestSharedReleaseThatFailsAfterItsCommitIsNoLoss(t *testing.T) {
+func TestBatchedReleaseThatFailsAfterItsCommitIsNoLoss(t *testing.T) {
 	for name, fail := range map[string]func(*mssqlsim.Server){
 		"the response is lost": func(sim *mssqlsim.Server) {
 			sim.Wire.Inject(tds.Fault{Match: tds.Match{SQL: "@gone"}, Place: tds.AtReply, Effect: tds.Close(tds.RST)})
@@ -325,7 +325,7 @@ func TestSharedReleaseThatFailsAfterItsCommitIsNoLoss(t *testing.T) {
 		},
 	} {
 		bubble(t, name, func(t *testing.T) {
-			r, a, b := newSharing(t), claim("a", time.Hour), claim("b", time.Hour)
+			r, a, b := newBatching(t), claim("a", time.Hour), claim("b", time.Hour)
 			grant(t, r, a)
 			grant(t, r, b)
 			fail(r.sim)
@@ -338,7 +338,7 @@ func TestSharedReleaseThatFailsAfterItsCommitIsNoLoss(t *testing.T) {
 
 func TestBatchedStatementsKeepTheLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, holder, next, neighbor := newSharing(t), claim("job", time.Hour), claim("job", time.Hour), claim("neighbor", time.Hour)
+		r, holder, next, neighbor := newBatching(t), claim("job", time.Hour), claim("job", time.Hour), claim("neighbor", time.Hour)
 		next.Waits = true
 		grant(t, r, holder)
 		require.ErrorIs(t, r.acquire(next), store.ErrHeld)
@@ -347,7 +347,7 @@ func TestBatchedStatementsKeepTheLine(t *testing.T) {
 		require.ErrorIs(t, <-errs[0], store.ErrHeld, "the name is reserved")
 		require.NoError(t, <-errs[1])
 
-		locked := r.sim.Node.Fail(engine.BeforeStatement, engine.Match{Contains: "DELETE FROM [lease].[Leases] WHERE LeaseName = @place"}, 1, sqlerr.LockTimeout())
+		locked := r.sim.Node.Fail(engine.BeforeStatement, engine.Match{Contains: "DELETE FROM [lease].[Leases] WHERE LeaseName = @waiter_row"}, 1, sqlerr.LockTimeout())
 		grant(t, r, next)
 		require.Equal(t, 1, locked.Hits(), "the grant has left its next-waiter row behind")
 		for _, err := range r.together(r.release, next, neighbor) {
@@ -365,7 +365,7 @@ func TestThousandsOfUnlocksAtOnce(t *testing.T) {
 	}
 	for name, options := range map[string][]mutex.Option{"plain": nil, "with a minimum hold": {mutex.WithMinHold(time.Minute)}} {
 		bubble(t, name, func(t *testing.T) {
-			r := newSharing(t)
+			r := newBatching(t)
 			r.sim.SetPace(mssqlsim.Pace{Workers: 1, Request: 20 * time.Millisecond})
 			locks, guards, before := client(t, r.Store, mutex.Config{}), make([]*mutex.Guard, n), r.sim.Node.Work()
 			atOnce(n, func(i int) {
@@ -387,7 +387,7 @@ func TestThousandsOfUnlocksAtOnce(t *testing.T) {
 
 func TestSweepGoesOnUntilNoExpiredRowIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newSharing(t)
+		r := newBatching(t)
 		atOnce(1200, func(i int) { assert.NoError(t, r.acquire(claim(fmt.Sprint("file/", i), time.Second))) })
 		time.Sleep(time.Minute)
 		grant(t, r, claim("job", time.Hour))

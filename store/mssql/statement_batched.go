@@ -13,8 +13,8 @@ const (
 	claimsToGrant    = `OPENJSON(@p1) WITH (n NVARCHAR(200), o NVARCHAR(128), t BIGINT) AS c`
 	claimsToRelease  = `OPENJSON(@p1) WITH (n NVARCHAR(200), o NVARCHAR(128), p NVARCHAR(200)) AS c`
 	claimsToFinish   = `OPENJSON(@p1) WITH (n NVARCHAR(200), o NVARCHAR(128), t BIGINT, m NVARCHAR(128)) AS c`
-	claimsToPass     = `OPENJSON(@p1) WITH (n NVARCHAR(200), o NVARCHAR(128), t BIGINT, m NVARCHAR(1024), p NVARCHAR(200), b NVARCHAR(128), w INT) AS c`
-	claimsToStand    = `OPENJSON(@p1) WITH (n NVARCHAR(200), o NVARCHAR(128), b NVARCHAR(128), w BIGINT) AS c`
+	claimsToHandOff  = `OPENJSON(@p1) WITH (n NVARCHAR(200), o NVARCHAR(128), t BIGINT, m NVARCHAR(1024), p NVARCHAR(200), b NVARCHAR(128), w INT) AS c`
+	claimsToQueue    = `OPENJSON(@p1) WITH (n NVARCHAR(200), o NVARCHAR(128), b NVARCHAR(128), w BIGINT) AS c`
 	claimsToPostpone = `OPENJSON(@p1) WITH (n NVARCHAR(200), o NVARCHAR(128), t INT, w BIGINT) AS c`
 	claimsToRead     = `OPENJSON(@p1) WITH (i INT, n NVARCHAR(200)) AS c`
 
@@ -62,8 +62,8 @@ SELECT Name FROM @gone;`
 
 const releasable = `CAST(OwnerInstanceId AS VARBINARY(256)) = CAST(c.o AS VARBINARY(256))
 	AND CAST(LeaseName AS VARBINARY(800)) = CAST(c.n AS VARBINARY(800))
-	AND NOT EXISTS (SELECT 1 FROM {table} AS place WITH (NOLOCK, FORCESEEK) WHERE place.LeaseName {= c.p}
-		AND CAST(place.OwnerInstanceId AS VARBINARY(256)) = CAST(c.o AS VARBINARY(256)))`
+	AND NOT EXISTS (SELECT 1 FROM {table} AS waiter_row WITH (NOLOCK, FORCESEEK) WHERE waiter_row.LeaseName {= c.p}
+		AND CAST(waiter_row.OwnerInstanceId AS VARBINARY(256)) = CAST(c.o AS VARBINARY(256)))`
 
 // finishManySQL is finishSQL for many claims. In the JSON, t is the minimum hold and m is the new owner.
 const finishManySQL = head + declare + `;

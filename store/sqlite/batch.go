@@ -22,9 +22,9 @@ func (s *Store) newQueue(op string, d durability) *queue {
 	}}
 }
 
-// shared runs a step in a transaction together with the steps of other calls. If any of them fails, each is retried in
+// batched runs a step in a transaction together with the steps of other calls. If any of them fails, each is retried in
 // a transaction of its own.
-func (s *Store) shared(ctx context.Context, q *queue, do step) (store.Result, error) {
+func (s *Store) batched(ctx context.Context, q *queue, do step) (store.Result, error) {
 	switch r, err := q.Do(ctx, do); {
 	case err != nil:
 		return store.Result{}, err
@@ -34,7 +34,7 @@ func (s *Store) shared(ctx context.Context, q *queue, do step) (store.Result, er
 	return alone(ctx, q, do)
 }
 
-// start is the nonblocking form of shared (see package call). The route turns the step's result into the result of the
+// start is the nonblocking form of batched (see package call). The route turns the step's result into the result of the
 // call.
 func start[T any](c *call.Call[T], q *queue, do step, route *share.Route[store.Result, T]) {
 	q.Start(c, do, func(r *store.Result, err error) {

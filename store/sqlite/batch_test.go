@@ -29,7 +29,7 @@ func together(s *Store, call func(store.Claim) (store.Lease, error)) []store.Res
 	return results
 }
 
-func TestWaitingCallsShareATransaction(t *testing.T) {
+func TestWaitingCallsAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := newFakeClock("a")
 		s := openStore(t, newPath(t), func() reading { clock.pass(time.Millisecond); return clock.read() })

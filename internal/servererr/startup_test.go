@@ -1,4 +1,4 @@
-package startup_test
+package servererr_test
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/startup"
+	"github.com/aaravsoft/leasehold/internal/servererr"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -25,7 +25,7 @@ func retryForAMinute(t *testing.T, attempt func(ctx context.Context, elapsed tim
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		began := time.Now()
-		err = startup.Retry(ctx, func(ctx context.Context) error {
+		err = servererr.AwaitStartup(ctx, func(ctx context.Context) error {
 			attempts++
 			return attempt(ctx, time.Since(began))
 		})
@@ -34,7 +34,7 @@ func retryForAMinute(t *testing.T, attempt func(ctx context.Context, elapsed tim
 	return attempts, took, err
 }
 
-func TestRetrySucceedsSoonAfterTheDatabaseIsUp(t *testing.T) {
+func TestAwaitStartupSucceedsSoonAfterTheDatabaseIsUp(t *testing.T) {
 	attempts, took, err := retryForAMinute(t, func(_ context.Context, elapsed time.Duration) error {
 		if elapsed < 40*time.Second {
 			return errDown
@@ -46,7 +46,7 @@ func TestRetrySucceedsSoonAfterTheDatabaseIsUp(t *testing.T) {
 	assert.Less(t, attempts, 90, "it must back off")
 }
 
-func TestRetryReportsTheCauseAtTheDeadline(t *testing.T) {
+func TestAwaitStartupReportsTheCauseAtTheDeadline(t *testing.T) {
 	for name, hangsAfter := range map[string]time.Duration{"during a backoff": time.Hour, "during an attempt": 30 * time.Second} {
 		_, took, err := retryForAMinute(t, func(ctx context.Context, elapsed time.Duration) error {
 			if elapsed < hangsAfter {
@@ -62,7 +62,7 @@ func TestRetryReportsTheCauseAtTheDeadline(t *testing.T) {
 	}
 }
 
-func TestRetryWaitsAsLongAsTheServerAsks(t *testing.T) {
+func TestAwaitStartupWaitsAsLongAsTheServerAsks(t *testing.T) {
 	attempts, _, err := retryForAMinute(t, func(context.Context, time.Duration) error {
 		return &store.UnavailableError{RetryAfter: 25 * time.Second}
 	})
@@ -70,7 +70,7 @@ func TestRetryWaitsAsLongAsTheServerAsks(t *testing.T) {
 	assert.Equal(t, 3, attempts)
 }
 
-func TestRetryReturnsOtherErrorsAtOnce(t *testing.T) {
+func TestAwaitStartupReturnsOtherErrorsAtOnce(t *testing.T) {
 	for _, want := range []error{&store.MisconfiguredError{Remedy: "check the password"}, store.ErrInvalid} {
 		attempts, _, err := retryForAMinute(t, func(context.Context, time.Duration) error { return want })
 		assert.Equal(t, want, err)
@@ -78,9 +78,9 @@ func TestRetryReturnsOtherErrorsAtOnce(t *testing.T) {
 	}
 }
 
-func TestRetryMakesOneAttemptWithoutADeadline(t *testing.T) {
+func TestAwaitStartupMakesOneAttemptWithoutADeadline(t *testing.T) {
 	attempts := 0
-	err := startup.Retry(t.Context(), func(context.Context) error {
+	err := servererr.AwaitStartup(t.Context(), func(context.Context) error {
 		attempts++
 		return errDown
 	})

@@ -37,8 +37,8 @@ func refusal(t *testing.T, err error) *store.HeldError {
 	return held
 }
 
-// TestPlaces checks the parts of the rules for fair waiting that storetest cannot check.
-func TestPlaces(t *testing.T) {
+// TestNextWaiterRows checks the parts of the rules for fair waiting that storetest cannot check.
+func TestNextWaiterRows(t *testing.T) {
 	t.Parallel()
 	start := func(t *testing.T) (*mssqlsim.Server, *mssql.Store) {
 		t.Helper()
@@ -59,12 +59,12 @@ func TestPlaces(t *testing.T) {
 		}
 		first := waiter(time.Second)
 		assert.Equal(t, 2, trips(first, true))
-		assert.Equal(t, 1, trips(first, true), "the claim has its place already")
+		assert.Equal(t, 1, trips(first, true), "the claim has its next-waiter row already")
 		assert.Equal(t, 2, trips(waiter(0), false))
 		assert.Equal(t, 1, trips(claim("job", time.Minute), false), "the claim does not wait")
 	})
 
-	t.Run("an error with a place does not change the refusal", func(t *testing.T) {
+	t.Run("an error with a next-waiter row does not change the refusal", func(t *testing.T) {
 		for name, statement := range map[string]string{"taken": "AcquiredAtUtc = @p3", "inserted": "SELECT @name, @owner, @p3", "asked later": "SET RenewedAtUtc = CASE"} {
 			for _, number := range []int32{1205, 1222, 2627, 229} {
 				sim, st := start(t)
@@ -84,7 +84,7 @@ func TestPlaces(t *testing.T) {
 		assert.Equal(t, 1, lost.Count())
 	})
 
-	t.Run("a locked place delays no claim", func(t *testing.T) {
+	t.Run("a locked next-waiter row delays no claim", func(t *testing.T) {
 		sim, st := start(t)
 		refused(t, st, waiter(time.Second))
 		tx, err := database(t, sim).BeginTx(t.Context(), nil)

@@ -1,4 +1,14 @@
-// Package liveness finds the connections of a pool that the network has dropped silently.
+package dial
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/aaravsoft/leasehold/internal/limits"
+)
+
+// This file finds the connections of a pool that the network has dropped silently.
 //
 // When a NAT gateway or a proxy restarts, it forgets all connections at once and tells neither side. The client notices
 // only that a call gets no response. If the pool went on handing out its idle connections, each of them would fail one
@@ -8,15 +18,6 @@
 // connections that it has, because a new login would be slower still. So when a call is overdue, a [Monitor] does not
 // close the idle connections. It takes them out of the pool and pings them. A live connection is back after one round
 // trip. A dead one stays out until its ping fails, and meanwhile the next call opens a new connection.
-package liveness
-
-import (
-	"context"
-	"sync"
-	"time"
-
-	"github.com/aaravsoft/leasehold/internal/limits"
-)
 
 const (
 	// minOverdue is how long a call may take before it is overdue. On a slow or distant server the threshold rises to
@@ -39,6 +40,8 @@ const (
 type Ping func(context.Context)
 
 // Monitor pings the idle connections of one pool when a call is overdue.
+//
+// A ping before each use would instead add a round trip to most locks of a quiet service.
 type Monitor struct {
 	takeIdle func() (pings []Ping, full bool)
 	life     context.Context
@@ -51,11 +54,11 @@ type Monitor struct {
 	stopped bool
 }
 
-// New returns a Monitor whose pings end when life is canceled.
+// NewMonitor returns a Monitor whose pings end when life is canceled.
 //
 // takeIdle takes all idle connections out of the pool, and returns a Ping for each of them. It also reports whether the
 // pool has reached its maximum size.
-func New(life context.Context, takeIdle func() (pings []Ping, full bool)) *Monitor {
+func NewMonitor(life context.Context, takeIdle func() (pings []Ping, full bool)) *Monitor {
 	return &Monitor{life: life, takeIdle: takeIdle, overdue: minOverdue}
 }
 

@@ -1,4 +1,4 @@
-package mysqldsn
+package mysql
 
 import (
 	"cmp"
@@ -14,11 +14,11 @@ import (
 	"github.com/aaravsoft/leasehold/internal/secret"
 )
 
-// mode is an ssl-mode of the mysql client. Each mode is stricter than the one before it.
-type mode int
+// tlsMode is an ssl-mode of the mysql client. Each mode is stricter than the one before it.
+type tlsMode int
 
 const (
-	disabled mode = iota
+	disabled tlsMode = iota
 	preferred
 	required
 	verifyCA
@@ -26,13 +26,13 @@ const (
 )
 
 var (
-	sslModes = map[string]mode{
+	sslModes = map[string]tlsMode{
 		"disabled": disabled, "preferred": preferred, "required": required, "verify_ca": verifyCA, "verify_identity": verifyIdentity,
 		"disable": disabled, "trust": required, "verify-ca": verifyCA, "verify-full": verifyIdentity, // of MariaDB's JDBC driver
 	}
 
 	// modes translates the TLS parameters of the mysql client, the Go driver, JDBC and Prisma.
-	modes = map[string]map[string]mode{
+	modes = map[string]map[string]tlsMode{
 		"ssl-mode": sslModes, "sslmode": sslModes,
 		"tls":                     {"false": disabled, "0": disabled, "preferred": preferred, "skip-verify": required, "true": verifyIdentity, "1": verifyIdentity},
 		"ssl":                     {"false": disabled, "true": verifyIdentity},
@@ -45,7 +45,7 @@ var (
 
 // encryption holds the TLS settings of a connection string.
 type encryption struct {
-	mode          mode
+	tlsMode       tlsMode
 	registered    string // the name of a configuration that the application has registered with the driver
 	ca, cert, key string // files
 
@@ -57,36 +57,36 @@ type encryption struct {
 // readEncryption returns the TLS settings of a URL. If parameters differ, the strictest one applies. If there are none,
 // TLS is used when the server supports it, as in the mysql client.
 func readEncryption(u dsn.URL) (*encryption, error) {
-	e, off := &encryption{mode: preferred}, false
+	e, off := &encryption{tlsMode: preferred}, false
 	for _, p := range u.Params {
 		asked, known := modes[p.Key][strings.ToLower(p.Value)]
 		switch {
 		case known:
-			e.mode, off = max(e.mode, asked), off || asked == disabled
+			e.tlsMode, off = max(e.tlsMode, asked), off || asked == disabled
 		case p.Key == "tls" && p.Value != "":
-			e.mode, e.registered = max(e.mode, required), p.Value
+			e.tlsMode, e.registered = max(e.tlsMode, required), p.Value
 		case p.Key == "ssl-ca":
-			e.mode, e.ca = max(e.mode, verifyCA), p.Value
+			e.tlsMode, e.ca = max(e.tlsMode, verifyCA), p.Value
 		case p.Key == "ssl-cert":
-			e.mode, e.cert = max(e.mode, required), p.Value
+			e.tlsMode, e.cert = max(e.tlsMode, required), p.Value
 		case p.Key == "ssl-key":
-			e.mode, e.key = max(e.mode, required), p.Value
+			e.tlsMode, e.key = max(e.tlsMode, required), p.Value
 		// An unknown TLS parameter is an error, because it may ask for more protection than the connection would get.
 		case strings.Contains(p.Key, "ssl"), strings.Contains(p.Key, "tls"), strings.Contains(p.Key, "cert"):
-			return nil, dialect.Refuse("a parameter about encryption is unknown, or has an unknown value: " +
+			return nil, dsn.MySQL.Refuse("a parameter about encryption is unknown, or has an unknown value: " +
 				"write ssl-mode=DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY, and name files with ssl-ca, ssl-cert and ssl-key")
 		}
 	}
 	switch {
-	case off && e.mode > preferred:
-		return nil, dialect.Refuse("one parameter asks for encryption, and another turns it off: remove one")
-	case e.registered != "" && (e.mode > required || e.cert+e.key != ""):
-		return nil, dialect.Refuse("tls names a registered configuration, so the other parameters about encryption would not be used: remove them")
+	case off && e.tlsMode > preferred:
+		return nil, dsn.MySQL.Refuse("one parameter asks for encryption, and another turns it off: remove one")
+	case e.registered != "" && (e.tlsMode > required || e.cert+e.key != ""):
+		return nil, dsn.MySQL.Refuse("tls names a registered configuration, so the other parameters about encryption would not be used: remove them")
 	case off:
-		e.mode = disabled
+		e.tlsMode = disabled
 	case e.registered == "":
 		if err := e.load(); err != nil {
-			return nil, dialect.Refuse("%v", err)
+			return nil, dsn.MySQL.Refuse("%v", err)
 		}
 	}
 	return e, nil
@@ -94,8 +94,8 @@ func readEncryption(u dsn.URL) (*encryption, error) {
 
 // AnyCertificate reports whether the connection string asks for VERIFY_CA without naming a certificate authority. Any
 // publicly trusted certificate, for any host, is then accepted.
-func (a *Address) AnyCertificate() bool {
-	return a.encryption.mode == verifyCA && a.encryption.ca == ""
+func (a *address) AnyCertificate() bool {
+	return a.encryption.tlsMode == verifyCA && a.encryption.ca == ""
 }
 
 // refresh sets the TLS configuration for one new connection, from the current contents of the files. If a file cannot
@@ -107,12 +107,12 @@ func (e *encryption) refresh(login *mysql.Config) {
 	if !secret.IsStream(e.ca) && !secret.IsStream(e.cert) && !secret.IsStream(e.key) {
 		_ = e.load()
 	}
-	login.TLS, login.AllowFallbackToPlaintext = e.last.Load().Clone(), e.mode == preferred
+	login.TLS, login.AllowFallbackToPlaintext = e.last.Load().Clone(), e.tlsMode == preferred
 }
 
 // load reads the certificate files, and stores the resulting configuration in e.last.
 func (e *encryption) load() error {
-	c := &tls.Config{InsecureSkipVerify: e.mode < verifyIdentity} //nolint:gosec // the connection string asks for it, and doctor warns about it
+	c := &tls.Config{InsecureSkipVerify: e.tlsMode < verifyIdentity} //nolint:gosec // the connection string asks for it, and doctor warns about it
 	if e.ca != "" {
 		pem, err := secret.ReadPEM(e.ca)
 		if err != nil {
@@ -131,7 +131,7 @@ func (e *encryption) load() error {
 		}
 		c.Certificates = []tls.Certificate{pair}
 	}
-	if e.mode == verifyCA {
+	if e.tlsMode == verifyCA {
 		c.VerifyConnection = func(s tls.ConnectionState) error { return verifyChain(s.PeerCertificates, c.RootCAs) }
 	}
 	e.last.Store(c)

@@ -25,7 +25,7 @@ func (s *Store) Confirm(ctx context.Context, leases []store.Lease) ([]time.Time,
 // node is a [server.Node].
 type node struct {
 	*sqlpool.Pool
-	look batch // lookSQL
+	look batchText // lookSQL
 }
 
 // Look implements [server.Node].
@@ -40,8 +40,8 @@ func (n node) Look(ctx context.Context, leases []store.Lease, grants bool) (serv
 		if err := rows.Scan(&l.Server, &l.Replica, &packed); err != nil {
 			return err
 		}
-		replies, err := q.unpack(packed, time.Time{})
-		for i, r := range replies {
+		attempts, err := q.unpack(packed, time.Time{})
+		for i, r := range attempts {
 			if r.row.Owner == leases[i].Owner {
 				l.Expires[i] = r.row.Expires
 			}
