@@ -254,7 +254,9 @@ func (l *limit) measure(now time.Time, took time.Duration, calls int) {
 	if l.rate == 0 || now.Sub(l.congested) > troubleWindow { // a low throughput in the past is no longer evidence
 		l.rate = max(l.rate, slowRate)
 	}
-	l.baseline, l.rate = min(l.baseline, took), max(l.rate, l.round.rate)
+	// The store completes at least one call per latency. With a lower rate, a few requests that wait for locked rows would
+	// fill the limit of a new client, and a set would not find its free name in time.
+	l.baseline, l.rate = min(l.baseline, took), max(l.rate, l.round.rate, 1/took.Seconds())
 	l.round, l.counted = round{}, now.Add(-took)
 }
 

@@ -210,3 +210,13 @@ func TestJobLeavesRoomWhileThereAreHandlers(t *testing.T) {
 	require.False(t, g.handlers.restrict(at(3), &entry{from: at(3), deadline: at(5000)}))
 	require.True(t, admits(4000, job), "the handlers are gone")
 }
+
+func TestOneQuickResponseLeavesRoomBesideBlockedRequests(t *testing.T) {
+	var l Limiter
+	l.End(at(1), l.Send(at(0)), Refused)
+	for range 20 {
+		l.Send(at(1))
+	}
+	need := Need{Since: at(2), Deadline: at(1000)}
+	require.True(t, l.Admit(at(2), new(Ticket), need, need))
+}
