@@ -30,8 +30,8 @@ func (l *Lease) KeepAlive(ctx context.Context, renewer *heartbeat.Renewer) (*gua
 		return nil, l.lossOr(l.notHeld())
 	}
 	l.mu.Lock()
-	t, row, sent := l.tenure, l.grant, clock.Stamp(l.clock, l.trust.Confirmed)
-	l.tenure, l.held, l.loss = l.newTenure(), false, nil // Now no Try method can delete the guard's row.
+	t, row, sent := l.tracker, l.grant, clock.Stamp(l.clock, l.trust.Confirmed)
+	l.tracker, l.held, l.loss = l.newTracker(), false, nil // Now no Try method can delete the guard's row.
 	l.mu.Unlock()
 
 	var control *guard.Control

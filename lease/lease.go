@@ -34,10 +34,10 @@ type Lease struct {
 	turn     *semaphore.Weighted // held while a Try method is running
 	guard    *guard.Control      // the guard from the last KeepAlive, or nil; protected by turn
 
-	mu      sync.Mutex     // protects the fields below; never held during a call to the store
-	tenure  *tenure.Tenure // the current owner ID, and what it may have written
-	held    bool           // the lease was granted, and the caller has not been told of a loss
-	loss    error          // why the lease was lost; nil if it was not
+	mu      sync.Mutex      // protects the fields below; never held during a call to the store
+	tracker *tenure.Tracker // the current owner ID, and what it may have written
+	held    bool            // the lease was granted, and the caller has not been told of a loss
+	loss    error           // why the lease was lost; nil if it was not
 	trust   clock.Trust
 	grant   store.Lease // the most recent grant
 	expires time.Time
@@ -101,12 +101,12 @@ func newLease(clk *clock.Clock, st store.Store, name, owner string, ttl time.Dur
 	l.replicas = replicas.New(st, clk)
 	l.fencer, _ = store.As[store.Fencer](st)
 	l.dialect = dialect.Of(st)
-	l.tenure = l.newTenure()
+	l.tracker = l.newTracker()
 	return l, nil
 }
 
-// newTenure returns the state of a new owner ID.
-func (l *Lease) newTenure() *tenure.Tenure {
+// newTracker returns the state of a new owner ID.
+func (l *Lease) newTracker() *tenure.Tracker {
 	claim := l.claim
 	if !l.exact {
 		claim.Owner = store.NewOwner(l.claim.Owner)
@@ -126,7 +126,7 @@ func (l *Lease) Name() string { return l.claim.Name }
 func (l *Lease) Owner() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.tenure.Claim().Owner
+	return l.tracker.Claim().Owner
 }
 
 // Token returns the fencing token of the most recent grant, or zero before the first one. The token is greater than

@@ -151,7 +151,7 @@ func TestOneCallEach(t *testing.T) {
 }
 
 func TestOwnersAndTokens(t *testing.T) {
-	bubble(t, "each tenure has a greater token, and renewals do not change it", func(r *rig) {
+	bubble(t, "each acquisition has a greater token, and renewals do not change it", func(r *rig) {
 		a, b := r.lease(), r.other()
 		var token uint64
 		owners := map[string]bool{}
@@ -160,7 +160,7 @@ func TestOwnersAndTokens(t *testing.T) {
 				require.NoError(r, l.TryAcquire(r.Context()))
 				require.Greater(r, l.Token(), token)
 				token = l.Token()
-				require.False(r, owners[l.Owner()], "each tenure has a new owner id")
+				require.False(r, owners[l.Owner()], "each acquisition has a new owner id")
 				owners[l.Owner()] = true
 				for range 5 {
 					require.NoError(r, l.TryRenew(r.Context()))
@@ -305,7 +305,7 @@ func TestExactOwner(t *testing.T) {
 		require.NoError(r, l.TryAcquire(r.Context()))
 		r.requireCalls(2, 0, 0)
 	})
-	bubble(t, "the late grant of an old tenure does not cost the new one its row", func(r *rig) {
+	bubble(t, "the late grant of an old acquisition does not cost the new one its row", func(r *rig) {
 		l := r.lease(WithExactOwner())
 		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, HangBefore: true, Times: 1})
 		require.ErrorIs(r, l.TryAcquire(r.Context()), store.ErrUnclear)

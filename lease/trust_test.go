@@ -71,7 +71,7 @@ func TestTrust(t *testing.T) {
 		row, _ = r.row()
 		assert.Equal(r, r.start.Add(3500*time.Millisecond).UTC(), row.Acquired)
 	})
-	bubble(t, "a new tenure first deletes the row of an unreleased one", func(r *rig) {
+	bubble(t, "a new acquisition first deletes the row of an unreleased one", func(r *rig) {
 		l := r.held()
 		token := l.Token()
 		r.sleepUntil(trust)

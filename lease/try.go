@@ -27,7 +27,7 @@ func (l *Lease) tryAcquire(ctx context.Context) error {
 	}
 	defer l.end()
 	l.mu.Lock()
-	t, held := l.tenure, l.held
+	t, held := l.tracker, l.held
 	l.mu.Unlock()
 	if held {
 		return l.renew(ctx, t)
@@ -41,16 +41,16 @@ func (l *Lease) tryAcquire(ctx context.Context) error {
 				return err
 			}
 		}
-		t = l.newTenure()
+		t = l.newTracker()
 		l.mu.Lock()
-		l.tenure, l.loss = t, nil
+		l.tracker, l.loss = t, nil
 		l.mu.Unlock()
 	}
 	return l.acquire(ctx, t)
 }
 
 // acquire sends one Acquire, and starts the trust window if it is granted and confirmed in time.
-func (l *Lease) acquire(ctx context.Context, t *tenure.Tenure) error {
+func (l *Lease) acquire(ctx context.Context, t *tenure.Tracker) error {
 	a := t.Acquire(ctx, false, 0)
 	if errors.Is(a.Err, store.ErrHeld) {
 		t.GiveUp() // If an earlier request with this owner ID is granted late, its row is now deleted.
@@ -88,7 +88,7 @@ func (l *Lease) tryRenew(ctx context.Context) error {
 	}
 	defer l.end()
 	l.mu.Lock()
-	t, held := l.tenure, l.held
+	t, held := l.tracker, l.held
 	l.mu.Unlock()
 	if !held {
 		return l.lossOr(l.notHeld())
@@ -96,7 +96,7 @@ func (l *Lease) tryRenew(ctx context.Context) error {
 	return l.renew(ctx, t)
 }
 
-func (l *Lease) renew(ctx context.Context, t *tenure.Tenure) error {
+func (l *Lease) renew(ctx context.Context, t *tenure.Tracker) error {
 	sent := l.clock.Now() // The trust window starts before the request is sent.
 	left := l.Remaining()
 	if left == 0 {
@@ -124,13 +124,13 @@ func soleResult(results []store.Result, err error) (store.Lease, error) {
 }
 
 // renewed applies the outcome of a renewal, and returns its error.
-func (l *Lease) renewed(t *tenure.Tenure, sent clock.Instant, row store.Lease, err error) error {
+func (l *Lease) renewed(t *tenure.Tracker, sent clock.Instant, row store.Lease, err error) error {
 	now := l.clock.Now()
 	l.noticeExpiry(now) // A success must not revive a lease whose trust window has already ended.
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case !l.held || l.tenure != t:
+	case !l.held || l.tracker != t:
 	case errors.Is(err, store.ErrLost):
 		t.Gone()
 		if l.loss == nil {
@@ -167,7 +167,7 @@ func (l *Lease) tryRelease(ctx context.Context) error {
 	defer l.end()
 	l.noticeExpiry(l.clock.Now())
 	l.mu.Lock()
-	t := l.tenure
+	t := l.tracker
 	l.held = false // Remaining must return zero before the row can be deleted.
 	l.mu.Unlock()
 	if !t.Owes() {
@@ -198,7 +198,7 @@ func (l *Lease) noticeExpiry(now clock.Instant) {
 		return
 	}
 	if left := l.trust.Left(now); left <= 0 {
-		l.tenure.Lose()
+		l.tracker.Lose()
 		l.loss = fmt.Errorf("%w: %q: it was not renewed for %v, and its trust window ended %v ago",
 			store.ErrLost, l.claim.Name, l.trustWindow()-left, -left)
 	}

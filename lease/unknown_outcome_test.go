@@ -63,7 +63,7 @@ func TestUnclearAcquire(t *testing.T) {
 		l := r.lease()
 		require.ErrorIs(r, l.TryAcquire(r.Context()), store.ErrUnclear)
 		require.ErrorIs(r, l.TryAcquire(r.Context()), store.ErrHeld)
-		stale := l.tenure.Claim()
+		stale := l.tracker.Claim()
 		require.NoError(r, b.TryRelease(r.Context()))
 		_, err := r.mem.Acquire(r.Context(), stale) // now the request arrives
 		require.NoError(r, err)
@@ -133,7 +133,7 @@ func TestAbandonedAcquire(t *testing.T) {
 	bubble(t, "granted after a later attempt has lost the lease again: the row is deleted at once", func(r *rig) {
 		l := abandon(r)
 		require.NoError(r, l.TryAcquire(r.Context()))
-		_, err := r.mem.Release(r.Context(), []store.Claim{l.tenure.Claim()}) // by hand
+		_, err := r.mem.Release(r.Context(), []store.Claim{l.tracker.Claim()}) // by hand
 		require.NoError(r, err)
 		require.ErrorIs(r, l.TryRenew(r.Context()), store.ErrLost)
 		r.faults.Free()

@@ -107,13 +107,13 @@ func (c *Client) leftBehind() []error {
 	held := slices.Collect(maps.Values(c.held))
 	errs := append(c.cleaner.Errors(), c.failed...)
 	for _, q := range c.sets {
-		for b := range q.tenures {
+		for b := range q.trackers {
 			errs = append(errs, cleanupTimedOut(b.Name))
 		}
 	}
 	slices.SortFunc(errs, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
 	for _, name := range slices.Sorted(maps.Keys(c.queues)) {
-		if c.queues[name].tenure != nil {
+		if c.queues[name].tracker != nil {
 			errs = append(errs, cleanupTimedOut(name))
 		}
 	}

@@ -82,7 +82,7 @@ func heldLockOf(c *Client, g *Guard) *heldLock {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, h := range c.held {
-		if h.tenure.Claim().Owner == g.Owner() {
+		if h.tracker.Claim().Owner == g.Owner() {
 			return h
 		}
 	}

@@ -65,10 +65,10 @@ type adoption struct {
 	announced bool // the Waiting event was emitted
 	polling   bool // the last attempt has found a live borrower
 
-	sent      bool             // a takeover was sent
-	firstSent clock.Instant    // when the first one was
-	takeovers []*tenure.Tenure // those that need a cleanup if the call fails
-	mayOwn    bool             // one of them has succeeded, or has an unknown outcome
+	sent      bool              // a takeover was sent
+	firstSent clock.Instant     // when the first one was
+	takeovers []*tenure.Tracker // those that need a cleanup if the call fails
+	mayOwn    bool              // one of them has succeeded, or has an unknown outcome
 }
 
 var errOptionOfLock = fmt.Errorf("%w option: WithMinHold, WithHistory and WithJoin cannot be used with a handle", ErrInvalid)
@@ -201,21 +201,21 @@ func (a *adoption) availableRow(ctx context.Context, first bool) (store.Lease, e
 
 // wrote reports whether one of the attempts has written the row, and the row is still live.
 func (a *adoption) wrote(row store.Lease) bool {
-	return row.Left > 0 && slices.ContainsFunc(a.takeovers, func(t *tenure.Tenure) bool { return t.Claim().Owner == row.Owner })
+	return row.Left > 0 && slices.ContainsFunc(a.takeovers, func(t *tenure.Tracker) bool { return t.Claim().Owner == row.Owner })
 }
 
 // newTakeover returns a new owner ID for the row.
-func (a *adoption) newTakeover(row store.Lease) *tenure.Tenure {
+func (a *adoption) newTakeover(row store.Lease) *tenure.Tracker {
 	h, instance, metadata := a.handle, a.client.cfg.Instance, cmp.Or(a.options.metadata, row.Metadata)
 	if !a.borrows {
-		return a.newTenure(store.Claim{Name: h.Name, Owner: store.NewOwner(instance), TTL: a.timing.ttl, Metadata: metadata})
+		return a.newTracker(store.Claim{Name: h.Name, Owner: store.NewOwner(instance), TTL: a.timing.ttl, Metadata: metadata})
 	}
 	lender := row.Owner
 	if a.wrote(row) {
 		lender = a.takeovers[0].Heir.Owner
 	}
 	// See [handle.Handle.InUse] for the longer TTL.
-	t := a.newTenure(store.Claim{Name: h.Name, Owner: h.NewBorrowedOwner(instance), TTL: a.timing.ttl + h.Duration, Metadata: metadata})
+	t := a.newTracker(store.Claim{Name: h.Name, Owner: h.NewBorrowedOwner(instance), TTL: a.timing.ttl + h.Duration, Metadata: metadata})
 	t.Heir = &store.Claim{Name: h.Name, Owner: h.NewReturnedOwner(lender), TTL: h.Duration, Metadata: metadata}
 	return t
 }

@@ -103,7 +103,7 @@ func (k *handleCall) findRow(ctx context.Context, first bool, harmless func(stor
 // that change nothing, so provenRow has the node commit a row of its own, the witness, under the conditions of a grant.
 func (k *handleCall) provenRow(ctx context.Context) (store.Lease, error) {
 	c, claim := k.client, call.NewWitness(min(k.timing.ttl, time.Minute))
-	witness := k.newTenure(claim)
+	witness := k.newTracker(claim)
 	grant, err := k.send(func(timeout time.Duration) (store.Lease, error) {
 		res := witness.AcquireWithin(ctx, timeout)
 		return res.Lease, res.Err
@@ -138,7 +138,7 @@ func (k *handleCall) renew(ctx context.Context, owner string) (store.Lease, erro
 //
 // The handoff has no condition on a borrower's expiry, which the caller has to prove first. Custom stores would ignore
 // a new field of Claim, and would take the lock from a live borrower.
-func (k *handleCall) takeOver(ctx context.Context, t *tenure.Tenure, predecessor string) (res tenure.Result) {
+func (k *handleCall) takeOver(ctx context.Context, t *tenure.Tracker, predecessor string) (res tenure.Result) {
 	_, _ = k.send(func(timeout time.Duration) (store.Lease, error) {
 		res = t.TakeOver(ctx, timeout, predecessor)
 		return res.Lease, res.Err
@@ -149,14 +149,14 @@ func (k *handleCall) takeOver(ctx context.Context, t *tenure.Tenure, predecessor
 	return res
 }
 
-func (k *handleCall) newTenure(claim store.Claim) *tenure.Tenure {
+func (k *handleCall) newTracker(claim store.Claim) *tenure.Tracker {
 	t := tenure.New(k.client.calls, k.client.clk, claim, k.timing.attempt())
 	t.Late = func() { k.cleanUp(t) }
 	return t
 }
 
 // cleanUp gives up an owner ID in the background, as after a failed Lock. Close waits for it.
-func (k *handleCall) cleanUp(t *tenure.Tenure) {
+func (k *handleCall) cleanUp(t *tenure.Tracker) {
 	c := k.client
 	c.tasks.start(func() { c.cleaner.GiveUp(t, c.releaseLimit(k.timing.attempt())) })
 }

@@ -88,10 +88,10 @@ var tooLateToDetach detachment
 // handOffToHandle is the step of Unlock that gives the row to a new handle instead of deleting it. If that fails, it does what
 // Unlock would have done. The guard's context is canceled already.
 func (h *heldLock) handOffToHandle(request *detachment, within time.Duration) error {
-	c, ctx, own := h.client, context.Background(), h.tenure.Claim()
+	c, ctx, own := h.client, context.Background(), h.tracker.Claim()
 	k := c.newHandleCall(handle.New(own.Name, request.duration), h.ttl, within)
-	next := k.newTenure(store.Claim{Name: own.Name, Owner: k.handle.NewDetachedOwner(c.cfg.Instance), TTL: k.handle.Duration, Metadata: own.Metadata})
-	next.Predecessor = h.tenure
+	next := k.newTracker(store.Claim{Name: own.Name, Owner: k.handle.NewDetachedOwner(c.cfg.Instance), TTL: k.handle.Duration, Metadata: own.Metadata})
+	next.Predecessor = h.tracker
 
 	var row store.Lease
 	mayHaveHandedOff := false
@@ -114,15 +114,15 @@ func (h *heldLock) handOffToHandle(request *detachment, within time.Duration) er
 		err = k.awaitReplicas(ctx, row, k.timing.confirm)
 	}
 	if err == nil {
-		h.tenure.Gone()
+		h.tracker.Gone()
 		request.handle = Handle(k.handle.Encode())
 		return nil
 	}
-	_, releaseErr := h.tenure.Release(c.releaseLimit(0), 0)
-	c.cleaner.Adopt(h.tenure, releaseErr)
+	_, releaseErr := h.tracker.Release(c.releaseLimit(0), 0)
+	c.cleaner.Adopt(h.tracker, releaseErr)
 	k.cleanUp(next)
 	// A wrong configuration keeps its class, unless the caller needs to know that an older handle may have ended.
-	if mayHaveHandedOff && (h.tenure.Heir != nil || !errors.Is(err, ErrMisconfigured)) {
+	if mayHaveHandedOff && (h.tracker.Heir != nil || !errors.Is(err, ErrMisconfigured)) {
 		return outcomeUnknown("detach", err)
 	}
 	return err

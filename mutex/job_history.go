@@ -117,7 +117,7 @@ func (r *runRecord) begin(h *heldLock, set *Set, keep, late time.Duration) {
 		return
 	}
 	r.mu.Lock()
-	r.run = jobs.Run{Name: h.name(), Owner: h.tenure.Claim().Owner, Began: h.lease.Acquired, Late: late, TTL: h.ttl, Outcome: jobs.Running}
+	r.run = jobs.Run{Name: h.name(), Owner: h.tracker.Claim().Owner, Began: h.lease.Acquired, Late: late, TTL: h.ttl, Outcome: jobs.Running}
 	if set != nil && set.count > 0 {
 		r.run.SetSemaphore(set.label, set.count)
 	}

@@ -17,9 +17,9 @@ import (
 // nameQueue, it may have several requests in flight, each for another name of the set. Client.mu guards all fields.
 type setQueue struct {
 	waitList
-	rules   *queue.Set
-	tenures map[*queue.Bid]*tenure.Tenure // the owner ID of each bid, until it is granted or cleaned up
-	newest  *heldLock                     // the lock that was granted last, while it is held
+	rules    *queue.Set
+	trackers map[*queue.Bid]*tenure.Tracker // the owner ID of each bid, until it is granted or cleaned up
+	newest   *heldLock                      // the lock that was granted last, while it is held
 
 	requests context.Context
 	cancel   context.CancelFunc                // cancels the requests in flight
@@ -37,7 +37,7 @@ func (s *Set) enqueue(w *waiter) (*waitList, error) {
 	}
 	q := c.sets[s.line]
 	if q == nil {
-		q = &setQueue{waitList: waitList{set: s}, rules: queue.NewSet(s.names, c.nextWaiters, &s.turns, nil), tenures: map[*queue.Bid]*tenure.Tenure{}}
+		q = &setQueue{waitList: waitList{set: s}, rules: queue.NewSet(s.names, c.nextWaiters, &s.turns, nil), trackers: map[*queue.Bid]*tenure.Tracker{}}
 		q.cancels = map[*queue.Bid]context.CancelFunc{}
 		q.init(c, s.label, q, &q.rules.Callers)
 		q.requests, q.cancel = context.WithCancel(context.Background())
@@ -63,7 +63,7 @@ func (q *setQueue) advance() {
 			keptBack = q.keptBack(now)
 		}
 		plan := q.rules.Next(now)
-		if (plan.Done || q.client.closed) && len(q.tenures) == 0 {
+		if (plan.Done || q.client.closed) && len(q.trackers) == 0 {
 			delete(q.client.sets, q.set.line)
 			plan.At = time.Time{}
 		}
@@ -83,10 +83,10 @@ func (q *setQueue) follow(plan queue.Plan) bool {
 		q.requests, q.cancel = context.WithCancel(context.Background())
 	}
 	for _, b := range plan.GiveUp {
-		t := q.tenures[b]
+		t := q.trackers[b]
 		c.tasks.start(func() {
 			q.cleanUp(t, b.Claim.TTL, func() {
-				delete(q.tenures, b)
+				delete(q.trackers, b)
 				q.rules.Cleaned(b)
 			})
 		})
@@ -108,15 +108,15 @@ func (q *setQueue) follow(plan queue.Plan) bool {
 	return true
 }
 
-func (q *setQueue) tenureOf(b *queue.Bid) *tenure.Tenure {
-	if q.tenures[b] == nil {
+func (q *setQueue) tenureOf(b *queue.Bid) *tenure.Tracker {
+	if q.trackers[b] == nil {
 		line := ""
 		if b.SetLine {
 			line = q.set.line
 		}
-		q.tenures[b] = q.client.newTenure(b.Name, line, b.Claim, q.client.cfg.timing(b.Claim.TTL))
+		q.trackers[b] = q.client.newTracker(b.Name, line, b.Claim, q.client.cfg.timing(b.Claim.TTL))
 	}
-	return q.tenures[b]
+	return q.trackers[b]
 }
 
 // minSurveyLimit is the minimum timeout of a bulk read. Reading many names takes time, however short the TTL is.
@@ -163,7 +163,7 @@ func (q *setQueue) survey(ctx context.Context, r gate.Call) {
 
 // asksAs reports whether a row was written by one of this queue's own requests, whose response has not arrived.
 func (q *setQueue) asksAs(row store.Lease) bool {
-	t := q.tenures[q.rules.Bid(row.Name)]
+	t := q.trackers[q.rules.Bid(row.Name)]
 	return t != nil && t.Claim().Owner == row.Owner
 }
 
@@ -185,9 +185,9 @@ func (s guardedSurveyor) Survey(ctx context.Context, names []string) (found stor
 }
 
 // ask makes one attempt for a name of the set. If the name is granted, the first caller gets the guard.
-func (q *setQueue) ask(ctx context.Context, r gate.Call, b *queue.Bid, t *tenure.Tenure) {
+func (q *setQueue) ask(ctx context.Context, r gate.Call, b *queue.Bid, t *tenure.Tracker) {
 	c, timing := q.client, q.client.cfg.timing(b.Claim.TTL)
-	at := &attempt{client: c, tenure: t, timing: timing, began: time.Now(), waits: b.Waits, waited: b.Waited, call: r}
+	at := &attempt{client: c, tracker: t, timing: timing, began: time.Now(), waits: b.Waits, waited: b.Waited, call: r}
 	res := at.run(ctx, func(why error) {
 		q.last, q.asked = why, time.Time{}
 		q.rules.Confirming(b)
@@ -222,7 +222,7 @@ func (q *setQueue) report(ctx context.Context, b *queue.Bid, res tenure.Result, 
 	switch q.note(res, timing, ctx.Err() != nil) {
 	case tenure.Granted:
 		if w = q.winner(q.rules.Granted(now, b), res.Lease); w != nil {
-			delete(q.tenures, b)
+			delete(q.trackers, b)
 		}
 	case tenure.Unusable:
 		q.rules.Unusable(now, b)

@@ -16,16 +16,16 @@ import (
 
 // attempt is one try to get a name from the store. It has three steps:
 //
-//  1. The tenure, which tracks the attempt's owner ID, sends an Acquire.
+//  1. The tracker of the attempt's owner ID sends an Acquire.
 //  2. [attempt.followUp] makes further calls, if the result needs any. It usually does not.
 //  3. [attempt.review] decides whether a grant can become a guard.
 type attempt struct {
-	client *Client
-	tenure *tenure.Tenure
-	timing timing
-	began  time.Time
-	waits  bool          // if the Acquire is refused, it also tries to become the next waiter
-	waited time.Duration // how long the process had waited for the name when the attempt began
+	client  *Client
+	tracker *tenure.Tracker
+	timing  timing
+	began   time.Time
+	waits   bool          // if the Acquire is refused, it also tries to become the next waiter
+	waited  time.Duration // how long the process had waited for the name when the attempt began
 
 	// Client.mu guards these fields.
 	call     gate.Call // zero once the concurrency limiter knows the result, or if it does not count the attempt
@@ -45,7 +45,7 @@ func (at *attempt) run(ctx context.Context, unconfirmed func(why error)) tenure.
 }
 
 func (at *attempt) acquire(ctx context.Context) tenure.Result {
-	return at.tenure.Acquire(ctx, at.waits && at.client.nextWaiters, at.waited)
+	return at.tracker.Acquire(ctx, at.waits && at.client.nextWaiters, at.waited)
 }
 
 // needsFollowUp reports whether followUp has anything to do for this result.
@@ -74,7 +74,7 @@ func (at *attempt) followUp(ctx context.Context, res tenure.Result, unconfirmed 
 	c.mu.Unlock()
 
 	// If a replica lacked the row, another client could get the lock after a failover to that replica.
-	claim, granted := at.tenure.Claim(), time.Now()
+	claim, granted := at.tracker.Claim(), time.Now()
 	res.Err = c.replicas.Await(ctx, replicas.Grant{
 		Lease: store.Lease{Name: claim.Name, Owner: claim.Owner, Expires: res.Lease.Expires},
 		Sent:  res.Sent, Limit: at.timing.confirm, Check: at.timing.attempt(),
@@ -98,7 +98,7 @@ func (at *attempt) followUp(ctx context.Context, res tenure.Result, unconfirmed 
 func (at *attempt) review(res tenure.Result) tenure.Result {
 	if res = at.rejectSlowGrant(res); res.Err != nil {
 		res.Kind = kindOf(res.Err, res.Kind)
-		claim := at.tenure.Claim()
+		claim := at.tracker.Claim()
 		at.client.events.emit(evRefused, Event{Name: claim.Name, Owner: claim.Owner, Waited: at.waited + time.Since(at.began), Err: res.Err})
 	}
 	return res
@@ -130,8 +130,8 @@ func kindOf(err error, usual tenure.Kind) tenure.Kind {
 	return usual
 }
 
-// newTenure creates a new owner ID for a name. line is the name of the waiting line if the name belongs to a large set.
-func (c *Client) newTenure(name, line string, what queue.Claim, timing timing) *tenure.Tenure {
+// newTracker creates a new owner ID for a name. line is the name of the waiting line if the name belongs to a large set.
+func (c *Client) newTracker(name, line string, what queue.Claim, timing timing) *tenure.Tracker {
 	claim := store.Claim{Name: name, Line: line, Owner: store.NewOwner(c.cfg.Instance), TTL: max(timing.ttl, what.MinHold), Metadata: what.Metadata}
 	t := tenure.New(c.calls, c.clk, claim, timing.attempt())
 	t.UsefulFor = timing.trust() - timing.renew
@@ -141,7 +141,7 @@ func (c *Client) newTenure(name, line string, what queue.Claim, timing timing) *
 }
 
 // releaseLateGrant deletes a row that was granted after its owner ID had been given up.
-func (c *Client) releaseLateGrant(t *tenure.Tenure, within time.Duration) {
+func (c *Client) releaseLateGrant(t *tenure.Tracker, within time.Duration) {
 	call := c.beginCleanup()
 	c.cleaner.GiveUp(t, within)
 	c.mu.Lock()

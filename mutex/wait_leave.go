@@ -58,7 +58,7 @@ func (l *waitList) refuseAll(err error) {
 
 // cleanUp gives up an owner ID, and deletes any row that its requests may have written. Then it calls done with
 // Client.mu held.
-func (l *waitList) cleanUp(t *tenure.Tenure, within time.Duration, done func()) {
+func (l *waitList) cleanUp(t *tenure.Tracker, within time.Duration, done func()) {
 	c := l.client
 	call := c.beginCleanup()
 	c.cleaner.GiveUp(t, c.releaseLimit(within))

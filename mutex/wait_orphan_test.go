@@ -151,9 +151,9 @@ func TestOrphansOfReleasesAndLosses(t *testing.T) {
 		g := mustLock(t, c, "job")
 		clk.move(time.Minute, 0) // lost because of the clocks, while the row is still valid
 		c.mu.Lock()
-		var ids []*tenure.Tenure
+		var ids []*tenure.Tracker
 		for _, h := range c.held {
-			ids = append(ids, h.tenure)
+			ids = append(ids, h.tracker)
 		}
 		c.mu.Unlock()
 		require.Len(t, ids, 1)

@@ -26,10 +26,10 @@ type nameQueue struct {
 
 	scheduled []*waiter // the scheduled writers among the waiters; see lookout
 
-	tenure  *tenure.Tenure // tracks the owner ID of the queue's current requests; may be nil
-	timing  timing         // the durations for the tenure's claim
-	attempt *attempt       // in progress, or nil
-	asked   time.Time      // when the request in flight was sent; zero if there is none
+	tracker *tenure.Tracker // tracks the owner ID of the queue's current requests; may be nil
+	timing  timing          // the durations for the tracker's claim
+	attempt *attempt        // in progress, or nil
+	asked   time.Time       // when the request in flight was sent; zero if there is none
 }
 
 // enqueue puts a caller in the queue of a name.
@@ -71,7 +71,7 @@ func (q *nameQueue) advance() {
 	case queue.Cancel:
 		q.attempt.cancel()
 	case queue.CleanUp:
-		t, within := q.tenure, q.timing.trust()
+		t, within := q.tracker, q.timing.trust()
 		c.tasks.start(func() { q.cleanUp(t, within, q.cleaned) })
 	case queue.Done:
 		delete(c.queues, q.name)
@@ -79,7 +79,7 @@ func (q *nameQueue) advance() {
 }
 
 func (q *nameQueue) cleaned() {
-	q.tenure = nil
+	q.tracker = nil
 	q.rules.Cleaned()
 }
 
@@ -103,16 +103,16 @@ func (q *nameQueue) close() {
 // ask starts one attempt on behalf of the waiting callers. It is called with Client.mu held.
 func (q *nameQueue) ask(now time.Time, step queue.Step) {
 	c := q.client
-	if q.tenure == nil {
+	if q.tracker == nil {
 		q.newOwner(step.Claim)
 	}
-	at := &attempt{client: c, tenure: q.tenure, timing: q.timing, began: now, waits: step.Waits, waited: step.Waited}
+	at := &attempt{client: c, tracker: q.tracker, timing: q.timing, began: now, waits: step.Waits, waited: step.Waited}
 	if !step.HandedOff {
 		at.call = c.limiter.Send(at.began)
 	}
 	q.attempt, q.asked = at, at.began
 	c.tasks.add()
-	at.stop = at.tenure.Start(at.waits && c.nextWaiters, at.waited, func(res tenure.Result) {
+	at.stop = at.tracker.Start(at.waits && c.nextWaiters, at.waited, func(res tenure.Result) {
 		if at.needsFollowUp(res) {
 			go q.followUp(at, res) // it blocks, and this goroutine may have the results of other names to deliver
 		} else {
@@ -149,9 +149,9 @@ func (q *nameQueue) finish(at *attempt, res tenure.Result) {
 	switch q.note(res, at.timing, at.canceled) {
 	case tenure.Granted:
 		if w := q.winner(q.rules.Granted(now), res.Lease); w != nil {
-			q.tenure = nil
+			q.tracker = nil
 			c.mu.Unlock()
-			c.hold(w, at.tenure, at.timing, res, func(h *heldLock) {
+			c.hold(w, at.tracker, at.timing, res, func(h *heldLock) {
 				q.holder, q.last = h, nil
 				q.advance()
 			})
@@ -180,7 +180,7 @@ func (q *nameQueue) finish(at *attempt, res tenure.Result) {
 // newOwner gives the queue a new owner ID for its requests. It is called with Client.mu held.
 func (q *nameQueue) newOwner(claim queue.Claim) {
 	q.timing = q.client.cfg.timing(claim.TTL)
-	q.tenure = q.client.newTenure(q.name, "", claim, q.timing)
+	q.tracker = q.client.newTracker(q.name, "", claim, q.timing)
 }
 
 // lost tells the rules that this client has lost the name. It is called with Client.mu held.

@@ -33,7 +33,7 @@ const (
 	Fatal          // the claim or the configuration is wrong, so a retry would not help
 )
 
-func (t *Tenure) classify(lease store.Lease, sent clock.Instant, err error) Result {
+func (t *Tracker) classify(lease store.Lease, sent clock.Instant, err error) Result {
 	res := Result{Kind: Fatal, Sent: sent, Lease: lease, Err: err}
 	switch res.Held, _ = errors.AsType[*store.HeldError](err); {
 	case err == nil:
@@ -50,11 +50,11 @@ func (t *Tenure) classify(lease store.Lease, sent clock.Instant, err error) Resu
 
 // Acquire asks the store for the name, once. If waits is true, a refused claim competes for the next-waiter row, and waited
 // says how long its caller has been waiting. Whatever the result is, the owner ID may be used for further attempts until
-// [Tenure.Hold] accepts a grant.
+// [Tracker.Hold] accepts a grant.
 //
 // If an earlier request is hung, and its grant would still be useful, Acquire waits for that request instead of sending
 // another one. So a slow server gets no additional work, and its late grant counts.
-func (t *Tenure) Acquire(ctx context.Context, waits bool, waited time.Duration) Result {
+func (t *Tracker) Acquire(ctx context.Context, waits bool, waited time.Duration) Result {
 	if r := t.pending(); r != nil {
 		return t.await(ctx, r)
 	}
@@ -64,13 +64,13 @@ func (t *Tenure) Acquire(ctx context.Context, waits bool, waited time.Duration) 
 }
 
 // AcquireWithin sends one Acquire with its own timeout. The claim does not wait in line.
-func (t *Tenure) AcquireWithin(ctx context.Context, timeout time.Duration) Result {
+func (t *Tracker) AcquireWithin(ctx context.Context, timeout time.Duration) Result {
 	return t.send(ctx, timeout, t.claim)
 }
 
-// Start is like [Tenure.Acquire], but returns at once, with a function that cancels the attempt. It calls done with the
+// Start is like [Tracker.Acquire], but returns at once, with a function that cancels the attempt. It calls done with the
 // result, on a goroutine that may have other calls to complete, so done must not block.
-func (t *Tenure) Start(waits bool, waited time.Duration, done func(Result)) (cancel func()) {
+func (t *Tracker) Start(waits bool, waited time.Duration, done func(Result)) (cancel func()) {
 	if r := t.pending(); r != nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		go func() {
@@ -87,22 +87,22 @@ func (t *Tenure) Start(waits bool, waited time.Duration, done func(Result)) (can
 }
 
 // send sends one Acquire, and waits for its result.
-func (t *Tenure) send(ctx context.Context, timeout time.Duration, claim store.Claim) Result {
+func (t *Tracker) send(ctx context.Context, timeout time.Duration, claim store.Claim) Result {
 	r := t.newRequest(claim.Waits)
 	return r.finish(t.calls.Acquire(ctx, timeout, claim, r.Late))
 }
 
 // request is one Acquire that was sent to the store. It is the [call.Receiver] of that call.
 type request struct {
-	tenure *Tenure
-	waits  bool
-	sent   clock.Instant
-	done   func(Result) // nil unless Start has sent it
-	late   chan *Result // see mailbox
+	tracker *Tracker
+	waits   bool
+	sent    clock.Instant
+	done    func(Result) // nil unless Start has sent it
+	late    chan *Result // see mailbox
 }
 
-func (t *Tenure) newRequest(waits bool) *request {
-	r := &request{tenure: t, waits: waits, sent: t.clk.Now()}
+func (t *Tracker) newRequest(waits bool) *request {
+	r := &request{tracker: t, waits: waits, sent: t.clk.Now()}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.state, t.last = t.state.on(evAsk), r
@@ -110,7 +110,7 @@ func (t *Tenure) newRequest(waits bool) *request {
 }
 
 // mailbox returns the buffered channel for a result that a later attempt picks up: the late result of a hung call, or the
-// grant of a handoff. Most requests never need one. It is called with the tenure's mutex held.
+// grant of a handoff. Most requests never need one. It is called with the tracker's mutex held.
 func (r *request) mailbox() chan *Result {
 	if r.late == nil {
 		r.late = make(chan *Result, 1)
@@ -123,7 +123,7 @@ func (r *request) Done(lease store.Lease, err error) { r.done(r.finish(lease, er
 
 // finish records the outcome of the call, unless the call is hung. A hung call stays pending until Late gets its result.
 func (r *request) finish(lease store.Lease, err error) Result {
-	t := r.tenure
+	t := r.tracker
 	if !errors.Is(err, call.ErrHung) {
 		t.mu.Lock()
 		t.record(r, err)
@@ -135,7 +135,7 @@ func (r *request) finish(lease store.Lease, err error) Result {
 
 // Late implements [call.Receiver].
 func (r *request) Late(lease store.Lease, err error) {
-	t := r.tenure
+	t := r.tracker
 	t.mu.Lock()
 	t.record(r, err)
 	r.mailbox() <- new(t.classify(lease, r.sent, err))
@@ -147,7 +147,7 @@ func (r *request) Late(lease store.Lease, err error) {
 }
 
 // pending returns the last request if its result would still be useful, whether or not that result has arrived.
-func (t *Tenure) pending() *request {
+func (t *Tracker) pending() *request {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.last != nil && t.clk.Now().Since(t.last.sent) >= t.UsefulFor {
@@ -157,7 +157,7 @@ func (t *Tenure) pending() *request {
 }
 
 // await waits for the result of an earlier request.
-func (t *Tenure) await(ctx context.Context, r *request) Result {
+func (t *Tracker) await(ctx context.Context, r *request) Result {
 	t.mu.Lock()
 	mailbox := r.mailbox()
 	t.mu.Unlock()
@@ -179,19 +179,19 @@ func (t *Tenure) await(ctx context.Context, r *request) Result {
 }
 
 // keep saves a grant for the next attempt. After any other result, even a late one, the next attempt sends its own request.
-func (t *Tenure) keep(res Result) {
+func (t *Tracker) keep(res Result) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.last = nil
 	if res.Kind == Granted {
-		t.last = &request{tenure: t, sent: res.Sent}
+		t.last = &request{tracker: t, sent: res.Sent}
 		t.last.mailbox() <- &res
 	}
 }
 
 // record reports the result of a request to the state machine, whether it is in time or late. It is called with mu
 // held.
-func (t *Tenure) record(r *request, err error) {
+func (t *Tracker) record(r *request, err error) {
 	t.state = t.state.on(acquireOutcome(err))
 	switch held, refused := errors.AsType[*store.HeldError](err); {
 	case refused && held.Next, r.waits && errors.Is(err, store.ErrUnclear):

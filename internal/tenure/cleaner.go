@@ -28,7 +28,7 @@ type Cleaner struct {
 }
 
 type orphan struct {
-	tenure  *Tenure
+	tracker *Tracker
 	why     error     // why its last Release has failed, if it has
 	expires time.Time // when its row expires, unless a late request writes it again
 }
@@ -41,7 +41,7 @@ func NewCleaner(open context.Context, start func(task func())) *Cleaner {
 
 // GiveUp gives up an owner ID that protects no work, and deletes any row that it may have left. If that does not
 // succeed within the given time, the cleaner continues in the background.
-func (c *Cleaner) GiveUp(t *Tenure, within time.Duration) {
+func (c *Cleaner) GiveUp(t *Tracker, within time.Duration) {
 	var err error
 	if t.GiveUp() {
 		err = t.CleanUp(context.Background(), within)
@@ -52,7 +52,7 @@ func (c *Cleaner) GiveUp(t *Tenure, within time.Duration) {
 // Adopt takes over an ID that has ended, if it may have left a row. why is the error of its last release. If that
 // release has failed, the cleaner retries it for one TTL of the claim, which covers any minimum hold. The cleaner
 // remembers the orphan for another TTL, because a delayed request may still write the row.
-func (c *Cleaner) Adopt(t *Tenure, why error) {
+func (c *Cleaner) Adopt(t *Tracker, why error) {
 	if !t.Doubtful() {
 		return
 	}
@@ -60,7 +60,7 @@ func (c *Cleaner) Adopt(t *Tenure, why error) {
 	defer c.mu.Unlock()
 	now, checked := time.Now(), 0
 	for owner, old := range c.orphans {
-		if now.After(old.expires.Add(old.tenure.blocksFor())) {
+		if now.After(old.expires.Add(old.tracker.blocksFor())) {
 			delete(c.orphans, owner)
 		}
 		if checked++; checked == 8 { // only a few at a time, because there can be thousands after an outage
@@ -85,9 +85,9 @@ func (c *Cleaner) Clear(ctx context.Context, owner string, within time.Duration)
 	if o == nil {
 		return false
 	}
-	err := o.tenure.CleanUp(ctx, within)
+	err := o.tracker.CleanUp(ctx, within)
 	if err != nil {
-		c.Adopt(o.tenure, err)
+		c.Adopt(o.tracker, err)
 	}
 	return err == nil
 }
@@ -105,7 +105,7 @@ func (c *Cleaner) Deletes(owner string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	o := c.orphans[owner]
-	return o != nil && o.tenure.hold == 0 && o.tenure.Heir == nil
+	return o != nil && o.tracker.hold == 0 && o.tracker.Heir == nil
 }
 
 var errNoResponse = errors.New("no response yet")
@@ -115,7 +115,7 @@ func (c *Cleaner) Errors() (errs []error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, o := range c.unreleased() {
-		errs = append(errs, fmt.Errorf("%q: the release is not confirmed: %w", o.tenure.claim.Name, cmp.Or(o.why, errNoResponse)))
+		errs = append(errs, fmt.Errorf("%q: the release is not confirmed: %w", o.tracker.claim.Name, cmp.Or(o.why, errNoResponse)))
 	}
 	return errs
 }
@@ -123,7 +123,7 @@ func (c *Cleaner) Errors() (errs []error) {
 // unreleased returns the orphans whose last release has failed, in random order. It is called with mu held.
 func (c *Cleaner) unreleased() (left []*orphan) {
 	for _, o := range c.orphans {
-		if o.tenure.current().release != settled && time.Now().Before(o.expires) {
+		if o.tracker.current().release != settled && time.Now().Before(o.expires) {
 			left = append(left, o)
 		}
 	}
@@ -156,7 +156,7 @@ func (c *Cleaner) repeat(orphans []*orphan) {
 		for _, o := range some {
 			switch {
 			case down.Load():
-			case o == orphans[0], o.tenure.current().release == finishing:
+			case o == orphans[0], o.tracker.current().release == finishing:
 				c.attempt(o, &down)
 			default:
 				attempts.Go(func() { c.attempt(o, &down) })
@@ -168,7 +168,7 @@ func (c *Cleaner) repeat(orphans []*orphan) {
 
 // attempt retries one release. It sets down if the error means that the other releases would fail too.
 func (c *Cleaner) attempt(o *orphan, down *atomic.Bool) {
-	err := o.tenure.CleanUp(context.Background(), 0)
+	err := o.tracker.CleanUp(context.Background(), 0)
 	if err == nil {
 		return
 	}

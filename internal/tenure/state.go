@@ -1,6 +1,6 @@
 package tenure
 
-// ownerState is the state machine of one owner ID. It is pure: [Tenure] reports each event to it, and asks it what to
+// ownerState is the state machine of one owner ID. It is pure: [Tracker] reports each event to it, and asks it what to
 // send and what a response means.
 //
 // If a call gets no response, its statement may have been applied, or may be applied later. So an ID that has ended
@@ -92,7 +92,7 @@ func (s ownerState) on(e event) ownerState {
 	switch e {
 	case evAsk:
 		if s.phase != phaseWanted {
-			panic("tenure: Acquire with an owner ID that was given up")
+			panic("leasehold: Acquire with an owner ID that was given up")
 		}
 		s.open++
 	case evGranted:
@@ -111,7 +111,7 @@ func (s ownerState) on(e event) ownerState {
 
 	case evHold:
 		if s.phase != phaseWanted || !s.row {
-			panic("tenure: Hold without a grant")
+			panic("leasehold: Hold without a grant")
 		}
 		s.phase = phaseHeld
 	case evLose:
@@ -133,7 +133,7 @@ func (s ownerState) on(e event) ownerState {
 		s = s.mayHaveRemoved()
 	case evBegin:
 		if s.phase != phaseEnded {
-			panic("tenure: a release under running work")
+			panic("leasehold: a release under running work")
 		}
 		if s.release == settled {
 			s.release = deleting

@@ -17,7 +17,7 @@ const beforeAllWaiters = 50 * 365 * 24 * time.Hour
 // [store.Passer]. Unlike an ordinary Acquire, the statement never creates a row, however late it is applied.
 //
 // A refusal does not say why: the predecessor may be gone, or another session may have locked its row for a moment.
-func (t *Tenure) TakeOver(ctx context.Context, timeout time.Duration, predecessor string) Result {
+func (t *Tracker) TakeOver(ctx context.Context, timeout time.Duration, predecessor string) Result {
 	claim := t.claim
 	claim.Predecessor, claim.Waited = predecessor, beforeAllWaiters
 	return t.send(ctx, timeout, claim)
@@ -27,7 +27,7 @@ func (t *Tenure) TakeOver(ctx context.Context, timeout time.Duration, predecesso
 var ErrRowChanged error = &store.UnavailableError{Busy: true, Err: errors.New("another session has locked or changed the row")}
 
 // handOffToHeir hands the row off to the heir, and returns what a Release of the row would have returned.
-func (t *Tenure) handOffToHeir(ctx context.Context, end time.Time, late lateFunc) ([]store.Result, error) {
+func (t *Tracker) handOffToHeir(ctx context.Context, end time.Time, late lateFunc) ([]store.Result, error) {
 	claim := *t.Heir
 	claim.Predecessor, claim.Waited = t.claim.Owner, beforeAllWaiters
 	row, err := t.calls.Acquire(ctx, time.Until(end), claim, func(row store.Lease, err error) {
@@ -62,7 +62,7 @@ func RowMayExplain(err error) bool {
 
 // blocksFor returns how long the row keeps others waiting if it is not released. A borrowed row returns to its handle by
 // itself when only the handle's duration is left.
-func (t *Tenure) blocksFor() time.Duration {
+func (t *Tracker) blocksFor() time.Duration {
 	if t.Heir != nil {
 		return t.claim.TTL - t.Heir.TTL
 	}

@@ -20,10 +20,10 @@ import (
 
 const limit = time.Second
 
-// rig is a tenure on a store with faults.
+// rig is a tracker on a store with faults.
 type rig struct {
 	*testing.T
-	*tenure.Tenure
+	*tenure.Tracker
 	mem    *memory.Store
 	faults *faultstore.Store
 	start  time.Time
@@ -36,7 +36,7 @@ func bubble(t *testing.T, name string, f func(r *rig)) {
 			mem := memory.New()
 			r := &rig{T: t, mem: mem, faults: faultstore.Wrap(mem), start: time.Now()}
 			claim := store.Claim{Name: "job", Owner: "me/1", TTL: 10 * time.Second}
-			r.Tenure = tenure.New(call.New(r.faults), clock.System(), claim, limit)
+			r.Tracker = tenure.New(call.New(r.faults), clock.System(), claim, limit)
 			r.UsefulFor = 5 * time.Second
 			r.Late = func() { assert.NoError(t, r.CleanUp(t.Context(), limit)) }
 			defer synctest.Wait()
@@ -184,7 +184,7 @@ func TestRelease(t *testing.T) {
 	})
 	bubble(t, "if the row is gone after an unclear attempt, the release succeeded, unless trust was over", func(r *rig) {
 		for _, trusted := range []bool{true, false} {
-			r.Tenure = tenure.New(call.New(r.faults), clock.System(), store.Claim{Name: "job", Owner: store.NewOwner("me"), TTL: 10 * time.Second}, limit)
+			r.Tracker = tenure.New(call.New(r.faults), clock.System(), store.Claim{Name: "job", Owner: store.NewOwner("me"), TTL: 10 * time.Second}, limit)
 			_, err := r.acquire()
 			require.NoError(r, err)
 			r.Hold()
