@@ -56,7 +56,7 @@ func newControl(parent context.Context, grant Grant) *Control {
 		c.unwatchParent = context.AfterFunc(parent, c.parentCanceled)
 	}
 	c.timer = time.AfterFunc(math.MaxInt64, check)
-	c.unwatchClock = c.clock.Watch(grant.Margin, check) // timers stand still during a suspend (the suspend-counts rule in docs/design.md)
+	c.unwatchClock = c.clock.Watch(grant.Margin, check) // timers stand still during a suspend (the suspend-counts rule in ARCHITECTURE.md)
 	c.mu.Unlock()
 	check() // sets the timer
 	return c

@@ -29,7 +29,6 @@ type rig struct {
 	mem    *memory.Store
 	faults *faultstore.Store
 	start  time.Time
-	other  *Guard // a guard of another client, held until the test ends
 }
 
 func newRig(t *testing.T) *rig {
