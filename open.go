@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/aaravsoft/leasehold/internal/secret"
-	"github.com/aaravsoft/leasehold/internal/servererr"
-	"github.com/aaravsoft/leasehold/internal/stores"
+	"github.com/aaravsoft/leasehold/internal/app/drivers"
+	"github.com/aaravsoft/leasehold/internal/database/secret"
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/mutex"
 )
 
@@ -65,16 +65,16 @@ func Open(ctx context.Context, address string, cfg Config) (*mutex.Client, error
 }
 
 func open(ctx context.Context, address string, cfg Config) (*mutex.Client, error) {
-	settings := stores.Config{Schema: cfg.Schema, Table: cfg.Table, Replicas: cfg.Replicas, MaxConns: cfg.MaxConns}
+	settings := drivers.Config{Schema: cfg.Schema, Table: cfg.Table, Replicas: cfg.Replicas, MaxConns: cfg.MaxConns}
 	if err := secret.Resolve(&settings.Password, &cfg.PasswordFile); err != nil {
 		return nil, err
 	}
 	if logger := cfg.Mutex.Logger; logger != nil {
 		ctx = servererr.WithStartupNotice(ctx, func(err error) { logger.Warn("waiting for the database", "error", err) })
 	}
-	var st stores.Store
+	var st drivers.Store
 	err := servererr.AwaitStartup(ctx, func(context.Context) (err error) { // another program may have locked an SQLite file
-		st, err = stores.Open(address, settings)
+		st, err = drivers.Open(address, settings)
 		return err
 	})
 	if err != nil {
@@ -82,7 +82,7 @@ func open(ctx context.Context, address string, cfg Config) (*mutex.Client, error
 	}
 	cfg.Mutex.CloseStore = true
 	client, err := mutex.New(st, cfg.Mutex)
-	if server, ok := st.(stores.Server); ok && err == nil {
+	if server, ok := st.(drivers.Server); ok && err == nil {
 		err = server.EnsureSchema(ctx)
 	}
 	if err != nil {

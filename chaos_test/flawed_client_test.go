@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/chaos_test/history"
-	"github.com/aaravsoft/leasehold/internal/call"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
 )
 

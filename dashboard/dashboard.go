@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/aaravsoft/leasehold/internal/humanize"
+	"github.com/aaravsoft/leasehold/internal/client/humanize"
 	"github.com/aaravsoft/leasehold/store"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/aaravsoft/leasehold/internal/progress"
+	"github.com/aaravsoft/leasehold/internal/client/progress"
 	"github.com/aaravsoft/leasehold/store"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/call"
-	"github.com/aaravsoft/leasehold/internal/progress"
+	"github.com/aaravsoft/leasehold/internal/client/progress"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 )
 
 // Join returns a guard for a nested call that runs under the same lock as g. The new guard's context has the values of

@@ -4,7 +4,7 @@ import (
 	"database/sql"
 	"slices"
 
-	"github.com/aaravsoft/leasehold/internal/link"
+	"github.com/aaravsoft/leasehold/internal/client/link"
 )
 
 // private is embedded in [Guard]. It lets the other packages of this module call the methods of [linked], without

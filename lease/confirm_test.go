@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/heartbeat"
-	"github.com/aaravsoft/leasehold/internal/replicas"
+	"github.com/aaravsoft/leasehold/internal/client/replicas"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	"github.com/aaravsoft/leasehold/store"
 )

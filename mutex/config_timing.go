@@ -5,9 +5,9 @@ import (
 	"math"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/clock"
-	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/replicas"
+	"github.com/aaravsoft/leasehold/internal/client/clock"
+	"github.com/aaravsoft/leasehold/internal/client/replicas"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 )
 
 // timing holds the durations for one lock, which follow from [Config] and [WithTTL].

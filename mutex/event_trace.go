@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/guard"
-	"github.com/aaravsoft/leasehold/internal/callback"
+	"github.com/aaravsoft/leasehold/internal/client/callback"
 	"github.com/aaravsoft/leasehold/store/breaker"
 )
 

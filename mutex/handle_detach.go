@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/guard"
-	"github.com/aaravsoft/leasehold/internal/handle"
-	"github.com/aaravsoft/leasehold/internal/link"
-	"github.com/aaravsoft/leasehold/internal/tenure"
+	"github.com/aaravsoft/leasehold/internal/client/link"
+	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/internal/protocol/handle"
 	"github.com/aaravsoft/leasehold/store"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/guard"
-	"github.com/aaravsoft/leasehold/internal/jobs"
-	"github.com/aaravsoft/leasehold/internal/progress"
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
+	"github.com/aaravsoft/leasehold/internal/client/progress"
 	"github.com/aaravsoft/leasehold/store"
 )
 

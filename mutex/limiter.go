@@ -9,19 +9,19 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/call"
-	"github.com/aaravsoft/leasehold/internal/tenure"
-	"github.com/aaravsoft/leasehold/mutex/internal/gate"
+	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
+	"github.com/aaravsoft/leasehold/mutex/internal/limiter"
 	"github.com/aaravsoft/leasehold/store"
 )
 
 // admission connects the client's concurrency limiter, which has no locks or timers, to goroutines and real time.
 type admission struct {
-	cpu    [gate.Queues]cpuLimiter
+	cpu    [limiter.Queues]cpuLimiter
 	warned atomic.Int64 // when the last warning about overload was logged, in Unix nanoseconds
 
 	// Client.mu guards the following fields.
-	gate.Limiter
+	limiter.Limiter
 	probe *time.Timer // runs while tickets wait
 }
 
@@ -34,7 +34,7 @@ type admission struct {
 // Tests on fake time cannot show this effect, but BenchmarkOverload does.
 type cpuLimiter struct {
 	mu      sync.Mutex
-	full    atomic.Bool  // the latest result of [gate.Limiter.Full] for this queue
+	full    atomic.Bool  // the latest result of [limiter.Limiter.Full] for this queue
 	callers atomic.Int64 // the number of callers that are in run, including those that wait for mu
 	waited  atomic.Int64 // how long the latest caller had to wait, or zero if there is no crowd
 }
@@ -71,12 +71,12 @@ func (c *Client) admit(ctx context.Context, name string, o options, t timing) (*
 	now := time.Now()
 	caller := c.caller(ctx, now, o, t)
 	deadline := caller.Deadline()
-	l := &c.limiter.cpu[gate.QueueFor(now, deadline)]
+	l := &c.limiter.cpu[limiter.QueueFor(now, deadline)]
 	if !l.full.Load() && !l.tooSlowFor(now, deadline) {
 		return l, nil
 	}
 	select {
-	case <-time.After(gate.Slack): // without this delay, a caller that retries in a loop would add to the overload
+	case <-time.After(limiter.Slack): // without this delay, a caller that retries in a loop would add to the overload
 	case <-ctx.Done():
 	case <-cmp.Or(o.parent, ctx).Done():
 		ctx = cmp.Or(o.parent, ctx)
@@ -90,37 +90,37 @@ func (c *Client) admit(ctx context.Context, name string, o options, t timing) (*
 
 // endRequest reports the result of the request r to the limiter, and sets r to zero. It does nothing if r is already
 // zero. Client.mu must be held.
-func (c *Client) endRequest(r *gate.Call, res tenure.Result) {
+func (c *Client) endRequest(r *limiter.Call, res tenure.Result) {
 	switch {
-	case *r == gate.Call{}:
+	case *r == limiter.Call{}:
 	case res.Kind == tenure.Granted, res.Kind == tenure.Unusable:
-		c.endCall(*r, gate.Granted)
+		c.endCall(*r, limiter.Granted)
 	case res.Kind == tenure.Refused:
-		c.endCall(*r, gate.Refused)
+		c.endCall(*r, limiter.Refused)
 	case errors.Is(res.Err, context.Canceled), errors.Is(res.Err, store.ErrLimit):
-		c.endCall(*r, gate.Abandoned)
+		c.endCall(*r, limiter.Abandoned)
 	default:
-		c.endCall(*r, gate.Untimed)
+		c.endCall(*r, limiter.Untimed)
 	}
-	*r = gate.Call{}
+	*r = limiter.Call{}
 }
 
 // beginRelease counts a release against the concurrency limit, until endCall is called.
-func (c *Client) beginRelease() gate.Call {
+func (c *Client) beginRelease() limiter.Call {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.limiter.SendRelease(time.Now())
 }
 
 // beginCleanup is like beginRelease, for an owner ID that was given up.
-func (c *Client) beginCleanup() gate.Call {
+func (c *Client) beginCleanup() limiter.Call {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.limiter.SendCleanup(time.Now())
 }
 
 // endCall tells the limiter that a call has ended, and wakes the requests that now fit. Client.mu must be held.
-func (c *Client) endCall(call gate.Call, outcome gate.Outcome) {
+func (c *Client) endCall(call limiter.Call, outcome limiter.Outcome) {
 	c.limiter.End(time.Now(), call, outcome)
 	c.wakeLimited()
 }
@@ -145,11 +145,11 @@ func (c *Client) followLimiter() {
 		a.probe.Stop()
 		a.probe = nil
 	case a.probe == nil:
-		a.probe = time.AfterFunc(gate.Slack, func() {
+		a.probe = time.AfterFunc(limiter.Slack, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			if c.wakeLimited(); a.probe != nil {
-				a.probe.Reset(gate.Slack)
+				a.probe.Reset(limiter.Slack)
 			}
 		})
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
-	"github.com/aaravsoft/leasehold/mutex/internal/gate"
+	"github.com/aaravsoft/leasehold/mutex/internal/limiter"
 )
 
 // Fake time stands still while a goroutine waits for a mutex. So the first test lets a cpuLimiter measure a wait in real time,
@@ -53,15 +53,15 @@ func TestCallerWhoIsRejectedEndsWithItsParent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		c := r.client(Config{})
-		parent, cancel := context.WithTimeout(t.Context(), gate.Slack/2)
+		parent, cancel := context.WithTimeout(t.Context(), limiter.Slack/2)
 		defer cancel()
 		deadline, _ := parent.Deadline()
-		c.limiter.cpu[gate.QueueFor(time.Now(), deadline)].full.Store(true)
+		c.limiter.cpu[limiter.QueueFor(time.Now(), deadline)].full.Store(true)
 
 		_, err := c.Lock(t.Context(), "job", WithParent(parent))
 		require.ErrorIs(t, err, ErrOverloaded)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.Equal(t, gate.Slack/2, r.at())
+		require.Equal(t, limiter.Slack/2, r.at())
 	})
 }
 
@@ -91,7 +91,7 @@ func TestSlowCPULimiterTurnsAwayOnlyItsHastyCallers(t *testing.T) {
 			r := newRig(t)
 			c := r.client(Config{})
 			deadline, _ := within(test.queue).Deadline()
-			d := &c.limiter.cpu[gate.QueueFor(time.Now(), deadline)]
+			d := &c.limiter.cpu[limiter.QueueFor(time.Now(), deadline)]
 			d.callers.Store(crowd)
 			d.waited.Store(int64(test.waited))
 
@@ -101,7 +101,7 @@ func TestSlowCPULimiterTurnsAwayOnlyItsHastyCallers(t *testing.T) {
 				require.Zero(t, r.at())
 				require.NoError(t, g.Unlock())
 			} else {
-				require.Equal(t, gate.Slack, r.at())
+				require.Equal(t, limiter.Slack, r.at())
 				require.Zero(t, r.faults.Calls(faultstore.All))
 			}
 		})

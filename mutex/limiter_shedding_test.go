@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
-	"github.com/aaravsoft/leasehold/mutex/internal/gate"
+	"github.com/aaravsoft/leasehold/mutex/internal/limiter"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/breaker"
 )
@@ -141,7 +141,7 @@ func (tr *traffic) rate(from, to int) int {
 	return sum / (to - from)
 }
 
-// TestLastingOverload checks that each kind of Lock goes through the concurrency limiter. Package gate tests the
+// TestLastingOverload checks that each kind of Lock goes through the concurrency limiter. Package limiter tests the
 // limiter itself.
 func TestLastingOverload(t *testing.T) {
 	for _, test := range []struct {
@@ -260,7 +260,7 @@ func TestCallerWhoIsRejected(t *testing.T) {
 			came := time.Now()
 			g, cancel, err := within(time.Second, ownName)(c, n)
 			if err != nil {
-				assert.GreaterOrEqual(t, time.Since(came), gate.Slack)
+				assert.GreaterOrEqual(t, time.Since(came), limiter.Slack)
 			}
 			return g, cancel, err
 		})

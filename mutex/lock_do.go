@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/aaravsoft/leasehold/guard"
-	"github.com/aaravsoft/leasehold/internal/link"
-	"github.com/aaravsoft/leasehold/internal/progress"
+	"github.com/aaravsoft/leasehold/internal/client/link"
+	"github.com/aaravsoft/leasehold/internal/client/progress"
 	"github.com/aaravsoft/leasehold/store"
 )
 

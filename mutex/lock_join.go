@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/aaravsoft/leasehold/guard"
-	"github.com/aaravsoft/leasehold/internal/link"
+	"github.com/aaravsoft/leasehold/internal/client/link"
 )
 
 // WithJoin lets a nested call run under a lock that its caller already holds. It works with Lock, TryLock, Do, DoTx and

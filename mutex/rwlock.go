@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/aaravsoft/leasehold/guard"
-	"github.com/aaravsoft/leasehold/internal/backoff"
-	"github.com/aaravsoft/leasehold/internal/call"
-	"github.com/aaravsoft/leasehold/internal/link"
-	"github.com/aaravsoft/leasehold/mutex/internal/gate"
+	"github.com/aaravsoft/leasehold/internal/client/link"
+	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
+	"github.com/aaravsoft/leasehold/mutex/internal/limiter"
 )
 
 // RWLock is a lock that several readers or one writer can hold. Create one with [Client.RWLock]. It is safe for
@@ -62,7 +62,7 @@ func (l *RWLock) Read(ctx context.Context, fn func(context.Context) error, opts 
 // ctx is canceled. During that time all waiting readers get their slots. If readers queued only for the slots, just one
 // of them would get in between two writers.
 func (l *RWLock) keepWritersOut(ctx context.Context, t timing) {
-	if !backoff.Sleep(ctx, gate.Slack) {
+	if !backoff.Sleep(ctx, limiter.Slack) {
 		return
 	}
 	if r := l.client.wait(ctx, l.slots.label, nil, options{wait: -1, metadata: forReaders}, t); r.err == nil {

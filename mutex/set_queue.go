@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/call"
-	"github.com/aaravsoft/leasehold/internal/tenure"
-	"github.com/aaravsoft/leasehold/mutex/internal/gate"
+	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
+	"github.com/aaravsoft/leasehold/mutex/internal/limiter"
 	"github.com/aaravsoft/leasehold/mutex/internal/queue"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/breaker"
@@ -123,7 +123,7 @@ func (q *setQueue) tenureOf(b *queue.Bid) *tenure.Tracker {
 const minSurveyLimit = 2 * time.Second
 
 // survey finds out with one bulk read which names are free. If the store has no bulk read, every name is worth a try.
-func (q *setQueue) survey(ctx context.Context, r gate.Call) {
+func (q *setQueue) survey(ctx context.Context, r limiter.Call) {
 	c, found, timing := q.client, store.Survey{Free: q.set.names}, q.client.cfg.timing(q.client.cfg.TTL)
 	var err error
 	if c.surveyor != nil {
@@ -153,9 +153,9 @@ func (q *setQueue) survey(ctx context.Context, r gate.Call) {
 	q.advance()
 	switch {
 	case c.surveyor == nil:
-		c.endCall(r, gate.Untimed)
+		c.endCall(r, limiter.Untimed)
 	case err == nil:
-		c.endCall(r, gate.Refused)
+		c.endCall(r, limiter.Refused)
 	default:
 		c.endRequest(&r, tenure.Result{Kind: tenure.Failed, Err: err})
 	}
@@ -185,7 +185,7 @@ func (s guardedSurveyor) Survey(ctx context.Context, names []string) (found stor
 }
 
 // ask makes one attempt for a name of the set. If the name is granted, the first caller gets the guard.
-func (q *setQueue) ask(ctx context.Context, r gate.Call, b *queue.Bid, t *tenure.Tracker) {
+func (q *setQueue) ask(ctx context.Context, r limiter.Call, b *queue.Bid, t *tenure.Tracker) {
 	c, timing := q.client, q.client.cfg.timing(b.Claim.TTL)
 	at := &attempt{client: c, tracker: t, timing: timing, began: time.Now(), waits: b.Waits, waited: b.Waited, call: r}
 	res := at.run(ctx, func(why error) {

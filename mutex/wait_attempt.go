@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/replicas"
-	"github.com/aaravsoft/leasehold/internal/tenure"
-	"github.com/aaravsoft/leasehold/mutex/internal/gate"
+	"github.com/aaravsoft/leasehold/internal/client/replicas"
+	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/mutex/internal/limiter"
 	"github.com/aaravsoft/leasehold/mutex/internal/queue"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/breaker"
@@ -28,8 +28,8 @@ type attempt struct {
 	waited  time.Duration // how long the process had waited for the name when the attempt began
 
 	// Client.mu guards these fields.
-	call     gate.Call // zero once the concurrency limiter knows the result, or if it does not count the attempt
-	stop     func()    // cancels the current step
+	call     limiter.Call // zero once the concurrency limiter knows the result, or if it does not count the attempt
+	stop     func()       // cancels the current step
 	canceled bool
 }
 
@@ -146,5 +146,5 @@ func (c *Client) releaseLateGrant(t *tenure.Tracker, within time.Duration) {
 	c.cleaner.GiveUp(t, within)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.endCall(call, gate.Untimed)
+	c.endCall(call, limiter.Untimed)
 }

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/tenure"
-	"github.com/aaravsoft/leasehold/mutex/internal/gate"
+	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/mutex/internal/limiter"
 	"github.com/aaravsoft/leasehold/mutex/internal/queue"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -66,7 +66,7 @@ func (l *waitList) cleanUp(t *tenure.Tracker, within time.Duration, done func())
 	defer c.mu.Unlock()
 	done()
 	l.queue.advance()
-	c.endCall(call, gate.Untimed) // not a latency sample, because the cleanup may have sent no statement
+	c.endCall(call, limiter.Untimed) // not a latency sample, because the cleanup may have sent no statement
 }
 
 // latestReason returns the reason why the store has not granted the lock. asked is when the request in flight was sent,

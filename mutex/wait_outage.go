@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/tenure"
+	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 )
 
 // storeWatch tracks the results of all of a client's Acquire calls. The client uses it to decide when to warn about an

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/limits"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 )
 
 // Decision is the result of [Decide]: what the store must write, and what its Acquire must return.

@@ -14,7 +14,7 @@ import (
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/job"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/measure"
-	"github.com/aaravsoft/leasehold/internal/stores"
+	"github.com/aaravsoft/leasehold/internal/app/drivers"
 	"github.com/aaravsoft/leasehold/mutex/tune"
 )
 
@@ -114,7 +114,7 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 
 // adviseOnFailovers repeats doctor's advice about the failovers of SQL Server and Azure SQL, which no measurement shows.
 func (a *app) adviseOnFailovers(ctx context.Context, st address.Store) {
-	if a.address.IsFile() || a.address.Server() != stores.SQLServer {
+	if a.address.IsFile() || a.address.Server() != drivers.SQLServer {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, askLimit)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
-	"github.com/aaravsoft/leasehold/internal/jobs"
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
 	"github.com/aaravsoft/leasehold/store"
 )
 

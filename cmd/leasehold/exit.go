@@ -6,8 +6,8 @@ import (
 	"net"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
-	"github.com/aaravsoft/leasehold/internal/servererr"
-	"github.com/aaravsoft/leasehold/internal/stores"
+	"github.com/aaravsoft/leasehold/internal/app/drivers"
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -105,7 +105,7 @@ func (a *app) brief(err error) string {
 // reported returns the message of the database server or the network in err, or "". login is true if the server
 // rejected the login.
 func reported(err error) (said string, login bool) {
-	if said, login = stores.Said(err); said != "" {
+	if said, login = drivers.Said(err); said != "" {
 		return said, login
 	}
 	if e, ok := errors.AsType[*net.DNSError](err); ok {

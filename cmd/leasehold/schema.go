@@ -10,7 +10,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
-	"github.com/aaravsoft/leasehold/internal/stores"
+	"github.com/aaravsoft/leasehold/internal/app/drivers"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -71,7 +71,7 @@ func (a *app) applySchema(ctx context.Context, principal string, granting bool) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	timeout := time.AfterFunc(askLimit, cancel)
-	server := st.(stores.Server)
+	server := st.(drivers.Server)
 	if err = server.EnsureSchema(ctx); err == nil && granting {
 		err = server.Grant(ctx, principal)
 	}

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/clock"
-	"github.com/aaravsoft/leasehold/internal/handle"
-	"github.com/aaravsoft/leasehold/internal/progress"
+	"github.com/aaravsoft/leasehold/internal/client/clock"
+	"github.com/aaravsoft/leasehold/internal/client/progress"
+	"github.com/aaravsoft/leasehold/internal/protocol/handle"
 	"github.com/aaravsoft/leasehold/mutex"
 )
 

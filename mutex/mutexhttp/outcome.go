@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/link"
-	"github.com/aaravsoft/leasehold/internal/progress"
+	"github.com/aaravsoft/leasehold/internal/client/link"
+	"github.com/aaravsoft/leasehold/internal/client/progress"
 	"github.com/aaravsoft/leasehold/mutex"
 )
 

@@ -3,8 +3,8 @@ package breaker
 import (
 	"context"
 
-	"github.com/aaravsoft/leasehold/internal/call"
-	"github.com/aaravsoft/leasehold/internal/handle"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
+	"github.com/aaravsoft/leasehold/internal/protocol/handle"
 	"github.com/aaravsoft/leasehold/store"
 )
 

@@ -3,8 +3,8 @@ package memory
 import (
 	"context"
 
-	"github.com/aaravsoft/leasehold/internal/call"
-	"github.com/aaravsoft/leasehold/internal/share"
+	"github.com/aaravsoft/leasehold/internal/database/batch"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -14,18 +14,18 @@ type async = call.Async
 // run the same client code as production. Each client has a queue of its own, because clients may be in different
 // synctest bubbles. A release never blocks, so it completes on its caller's goroutine.
 func (s *Store) newStarter() call.Starter {
-	grants := &share.Queue[store.Claim, store.Result]{Op: "acquire", Slots: 1, Send: s.acquireAll}
-	return share.NewStarter(s, func(c *call.Acquisition) {
+	grants := &batch.Queue[store.Claim, store.Result]{Op: "acquire", Slots: 1, Send: s.acquireAll}
+	return batch.NewStarter(s, func(c *call.Acquisition) {
 		if s.hasFences() { // to lift a fence, Acquire calls a method of the user's transaction, which may block
 			call.RunAcquire(c, s)
 			return
 		}
-		grants.Start(c, c.Claims[0], func(r store.Result, err error) { share.FinalAcquire.Complete(c, r, err) })
+		grants.Start(c, c.Claims[0], func(r store.Result, err error) { batch.FinalAcquire.Complete(c, r, err) })
 	}, func(c *call.Batch) {
 		s.mu.Lock()
 		r := s.release(c.Claims[0], s.now())
 		s.mu.Unlock()
-		share.FinalRelease.Complete(c, r, nil)
+		batch.FinalRelease.Complete(c, r, nil)
 	})
 }
 

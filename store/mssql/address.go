@@ -17,8 +17,8 @@ import (
 	mssqldb "github.com/microsoft/go-mssqldb"
 	"github.com/microsoft/go-mssqldb/msdsn"
 
-	"github.com/aaravsoft/leasehold/internal/dsn"
-	"github.com/aaravsoft/leasehold/internal/secret"
+	"github.com/aaravsoft/leasehold/internal/database/dsn"
+	"github.com/aaravsoft/leasehold/internal/database/secret"
 )
 
 var dsnSyntax = dsn.SQLServer

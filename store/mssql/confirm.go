@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/secret"
+	"github.com/aaravsoft/leasehold/internal/database/secret"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/server"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/servererr"
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
 )
 
 // meanings classifies the server's error numbers. An unknown number is treated as an outage.

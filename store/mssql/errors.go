@@ -11,7 +11,7 @@ import (
 
 	mssqldb "github.com/microsoft/go-mssqldb"
 
-	"github.com/aaravsoft/leasehold/internal/servererr"
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
 )
 
 // meaningOf classifies an error of the driver, using the tables in errorcodes.go.

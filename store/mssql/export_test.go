@@ -7,7 +7,7 @@ import (
 
 	mssqldb "github.com/microsoft/go-mssqldb"
 
-	"github.com/aaravsoft/leasehold/internal/share"
+	"github.com/aaravsoft/leasehold/internal/database/batch"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/memnet"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
@@ -76,7 +76,7 @@ func Connections(s *Store) int { return s.pool.Stats().OpenConnections }
 func SetDialer(s *Store, dialer mssqldb.Dialer) { s.pool.own.dialer = dialer }
 
 // Slots is the number of statements in flight at which callers begin to share one.
-const Slots = share.Slots
+const Slots = batch.Slots
 
 // Send sends statements in a batch like those of an Acquire, and returns the number that they select.
 func Send(ctx context.Context, s *Store, statements string) (n int, _ error) {

@@ -3,8 +3,8 @@ package mssql
 import (
 	"context"
 
-	"github.com/aaravsoft/leasehold/internal/call"
-	"github.com/aaravsoft/leasehold/internal/share"
+	"github.com/aaravsoft/leasehold/internal/database/batch"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
@@ -14,7 +14,7 @@ type async = call.Async
 // newStarter returns the nonblocking forms of Acquire and Release (see package call). A call needs a goroutine only if
 // its first statement does not succeed outright.
 func (s *Store) newStarter() call.Starter {
-	acquire := &share.Route[attempt, store.Lease]{
+	acquire := &batch.Route[attempt, store.Lease]{
 		Settle: func(c store.Claim, a attempt) (store.Lease, bool) {
 			if !a.wrote || !a.showsGrant(c) {
 				return store.Lease{}, false
@@ -24,7 +24,7 @@ func (s *Store) newStarter() call.Starter {
 		},
 		Resume: s.resumeAcquire,
 	}
-	release := &share.Route[deletion, []store.Result]{
+	release := &batch.Route[deletion, []store.Result]{
 		Settle: func(_ store.Claim, d deletion) ([]store.Result, bool) {
 			return []store.Result{{}}, d.deleted && !d.stillNext
 		},
@@ -32,7 +32,7 @@ func (s *Store) newStarter() call.Starter {
 			return sqlpool.Results([]store.Result{s.resumeRelease(ctx, c, d, err)}, []int{0})
 		},
 	}
-	return share.NewStarter(s,
+	return batch.NewStarter(s,
 		func(c *call.Acquisition) { sqlpool.Start(s.grants, c, c.Claims[0], acquire) },
 		func(c *call.Batch) { sqlpool.Start(s.releases, c, s.beginRelease(c.Claims[0]), release) })
 }

@@ -4,9 +4,9 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/servererr"
-	"github.com/aaravsoft/leasehold/internal/share"
+	"github.com/aaravsoft/leasehold/internal/database/batch"
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
 	"github.com/aaravsoft/leasehold/store/internal/server"
@@ -49,7 +49,7 @@ func (s *Store) firstAttempt(ctx context.Context, c store.Claim) (attempt, error
 
 // insertFor returns the batch that grants a name without a row.
 func (s *Store) insertFor(c store.Claim) *write {
-	if share.IsPoll(c) {
+	if batch.IsPoll(c) {
 		return s.turns
 	}
 	return s.inserts

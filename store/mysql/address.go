@@ -11,8 +11,8 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/aaravsoft/leasehold/internal/dsn"
-	"github.com/aaravsoft/leasehold/internal/secret"
+	"github.com/aaravsoft/leasehold/internal/database/dsn"
+	"github.com/aaravsoft/leasehold/internal/database/secret"
 )
 
 // This file converts a MySQL or MariaDB connection string into a configuration for go-sql-driver/mysql. The

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/secret"
+	"github.com/aaravsoft/leasehold/internal/database/secret"
 	"github.com/aaravsoft/leasehold/store"
 )
 

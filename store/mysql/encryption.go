@@ -10,8 +10,8 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/aaravsoft/leasehold/internal/dsn"
-	"github.com/aaravsoft/leasehold/internal/secret"
+	"github.com/aaravsoft/leasehold/internal/database/dsn"
+	"github.com/aaravsoft/leasehold/internal/database/secret"
 )
 
 // tlsMode is an ssl-mode of the mysql client. Each mode is stricter than the one before it.

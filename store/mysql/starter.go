@@ -3,8 +3,8 @@ package mysql
 import (
 	"context"
 
-	"github.com/aaravsoft/leasehold/internal/call"
-	"github.com/aaravsoft/leasehold/internal/share"
+	"github.com/aaravsoft/leasehold/internal/database/batch"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
@@ -14,7 +14,7 @@ type async = call.Async
 // newStarter returns the nonblocking forms of Acquire and Release (see package call). A call needs a goroutine only if
 // its first statement does not succeed outright.
 func (s *Store) newStarter() call.Starter {
-	acquire := &share.Route[attempt, store.Lease]{
+	acquire := &batch.Route[attempt, store.Lease]{
 		Settle: func(c store.Claim, a attempt) (store.Lease, bool) {
 			if !a.showsGrant(c) || a.nextWaiter.Owner == c.Owner { // a next-waiter row that is left needs another statement
 				return store.Lease{}, false
@@ -25,7 +25,7 @@ func (s *Store) newStarter() call.Starter {
 		},
 		Resume: s.resumeAcquire,
 	}
-	release := &share.Route[attempt, []store.Result]{
+	release := &batch.Route[attempt, []store.Result]{
 		Settle: func(c store.Claim, a attempt) ([]store.Result, bool) {
 			result := a.result("release", releaseEntry(c))
 			return []store.Result{result}, result.Err == nil && a.nextWaiter.Owner != c.Owner
@@ -34,7 +34,7 @@ func (s *Store) newStarter() call.Starter {
 			return sqlpool.Results([]store.Result{s.resumeRelease(ctx, c, a, err)}, []int{0})
 		},
 	}
-	return share.NewStarter(s,
+	return batch.NewStarter(s,
 		func(c *call.Acquisition) {
 			s.hosts.AllowCommits()
 			sqlpool.Start(s.inserts.operation, c, entryOf(c.Claims[0]), acquire)

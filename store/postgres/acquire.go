@@ -6,8 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/share"
+	"github.com/aaravsoft/leasehold/internal/database/batch"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
 	"github.com/aaravsoft/leasehold/store/internal/sweep"
@@ -29,7 +29,7 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 // firstAttempt sends the cheapest statement that can grant a claim. For a poll it sends nothing and leaves the claim
 // undecided, because the name probably has a next-waiter row, which that statement cannot handle.
 func (s *Store) firstAttempt(ctx context.Context, c store.Claim) (attempt, error) {
-	if share.IsPoll(c) {
+	if batch.IsPoll(c) {
 		return attempt{}, nil
 	}
 	return s.queues.first(c).Do(ctx, c)

@@ -13,9 +13,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/aaravsoft/leasehold/internal/dsn"
-	"github.com/aaravsoft/leasehold/internal/secret"
-	"github.com/aaravsoft/leasehold/internal/secret/pgpass"
+	"github.com/aaravsoft/leasehold/internal/database/dsn"
+	"github.com/aaravsoft/leasehold/internal/database/secret"
+	"github.com/aaravsoft/leasehold/internal/database/secret/pgpass"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/dsn"
+	"github.com/aaravsoft/leasehold/internal/database/dsn"
 	"github.com/aaravsoft/leasehold/store"
 )
 

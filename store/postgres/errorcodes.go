@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/aaravsoft/leasehold/internal/servererr"
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
 )
 
 // The error codes that the store handles.

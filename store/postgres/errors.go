@@ -13,7 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/aaravsoft/leasehold/internal/servererr"
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
 )
 
 // classify returns the error of a call with its class.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/share"
+	"github.com/aaravsoft/leasehold/internal/database/batch"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -23,10 +23,10 @@ func Age(s *Store) {
 func Calm(s *Store) {
 	s.sweeper.Stop()
 	q := s.queues
-	for _, queue := range []*share.Queue[store.Claim, attempt]{q.inserts, q.grants, q.polls, q.handoffs} {
+	for _, queue := range []*batch.Queue[store.Claim, attempt]{q.inserts, q.grants, q.polls, q.handoffs} {
 		queue.Slots, queue.Overdue = 1, 0
 	}
-	for _, queue := range []*share.Queue[store.Claim, outcome]{q.releases.first, q.releases.again, q.finishes.first} {
+	for _, queue := range []*batch.Queue[store.Claim, outcome]{q.releases.first, q.releases.again, q.finishes.first} {
 		queue.Slots, queue.Overdue = 1, 0
 	}
 }

@@ -8,15 +8,15 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/aaravsoft/leasehold/internal/share"
+	"github.com/aaravsoft/leasehold/internal/database/batch"
 	"github.com/aaravsoft/leasehold/store"
 )
 
-const briefly = share.Briefly
+const briefly = batch.Briefly
 
 // queues holds, for each kind of statement, the queue in which concurrent calls are batched.
 type queues struct {
-	inserts, grants, polls, handoffs *share.Queue[store.Claim, attempt]
+	inserts, grants, polls, handoffs *batch.Queue[store.Claim, attempt]
 	renewals, releases, finishes     *operation
 }
 
@@ -34,7 +34,7 @@ func (s *Store) newQueues() queues {
 }
 
 // first returns the queue of the cheapest statement that can grant a claim.
-func (q *queues) first(c store.Claim) *share.Queue[store.Claim, attempt] {
+func (q *queues) first(c store.Claim) *batch.Queue[store.Claim, attempt] {
 	if c.Waits {
 		return q.inserts
 	}
@@ -57,9 +57,9 @@ func acquireStatement(sql string, timeout time.Duration) claimStatement {
 }
 
 // claimQueue returns a queue that batches claims into the given statement.
-func (s *Store) claimQueue(statement claimStatement) *share.Queue[store.Claim, attempt] {
-	return &share.Queue[store.Claim, attempt]{
-		Op: "acquire", Key: nameOf, Slots: share.Slots, Overdue: briefly,
+func (s *Store) claimQueue(statement claimStatement) *batch.Queue[store.Claim, attempt] {
+	return &batch.Queue[store.Claim, attempt]{
+		Op: "acquire", Key: nameOf, Slots: batch.Slots, Overdue: briefly,
 		Send: func(ctx context.Context, take func() []store.Claim) ([]attempt, error) {
 			var claims []store.Claim
 			results, err := s.sendClaims(ctx, statement, func() []store.Claim { claims = take(); return claims })
@@ -111,9 +111,9 @@ func (s *Store) sendClaims(ctx context.Context, statement claimStatement, take f
 
 // newQueue returns a queue that batches single claims into the statement sql. A claim that is missing from the result gets
 // the state fallback.
-func (op *operation) newQueue(sql, fallback string) *share.Queue[store.Claim, outcome] {
-	return &share.Queue[store.Claim, outcome]{
-		Op: op.name, Key: nameOf, Slots: share.Slots, Overdue: briefly,
+func (op *operation) newQueue(sql, fallback string) *batch.Queue[store.Claim, outcome] {
+	return &batch.Queue[store.Claim, outcome]{
+		Op: op.name, Key: nameOf, Slots: batch.Slots, Overdue: briefly,
 		Send: func(ctx context.Context, take func() []store.Claim) ([]outcome, error) {
 			var claims []store.Claim
 			outcomes, err := op.send(ctx, sql, briefly, func() []store.Claim { claims = take(); return claims })

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/aaravsoft/leasehold/internal/servererr"
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
 )
 
 // schemaLock serializes the scripts, because the server rejects concurrent changes to one catalog row.

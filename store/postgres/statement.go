@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/aaravsoft/leasehold/internal/limits"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/inspect"
 )
@@ -33,7 +33,7 @@ const (
 	// lazy lets the commit wait for neither the disk nor a standby.
 	lazy = `set_config('synchronous_commit', 'off', true)`
 
-	// durableIfNeeded is for releases. $6 is the result of share.NeedsFlush.
+	// durableIfNeeded is for releases. $6 is the result of batch.NeedsFlush.
 	durableIfNeeded = `CASE WHEN $6 THEN ` + durable + ` ELSE ` + lazy + ` END`
 
 	// lasting is the new expiry of the live row {row} after a request at {now} that asks for {until}. A request that

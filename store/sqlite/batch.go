@@ -3,8 +3,8 @@ package sqlite
 import (
 	"context"
 
-	"github.com/aaravsoft/leasehold/internal/call"
-	"github.com/aaravsoft/leasehold/internal/share"
+	"github.com/aaravsoft/leasehold/internal/database/batch"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -14,7 +14,7 @@ type step func(*tx) (store.Result, error)
 
 // A queue runs the steps of all waiting calls in one transaction, so that they share one flush to disk. A nil result
 // means that one of the steps failed, and all were rolled back.
-type queue = share.Queue[step, *store.Result]
+type queue = batch.Queue[step, *store.Result]
 
 func (s *Store) newQueue(op string, d durability) *queue {
 	return &queue{Op: op, Slots: 1, Send: func(ctx context.Context, take func() []step) ([]*store.Result, error) {
@@ -36,7 +36,7 @@ func (s *Store) batched(ctx context.Context, q *queue, do step) (store.Result, e
 
 // start is the nonblocking form of batched (see package call). The route turns the step's result into the result of the
 // call.
-func start[T any](c *call.Call[T], q *queue, do step, route *share.Route[store.Result, T]) {
+func start[T any](c *call.Call[T], q *queue, do step, route *batch.Route[store.Result, T]) {
 	q.Start(c, do, func(r *store.Result, err error) {
 		switch {
 		case err != nil:
@@ -64,11 +64,11 @@ func alone(ctx context.Context, q *queue, do step) (store.Result, error) {
 type async = call.Async
 
 func (s *Store) newStarter() call.Starter {
-	return share.NewStarter(s, func(c *call.Acquisition) {
-		start(c, s.grants, s.acquireStep(c.Claims[0]), &share.FinalAcquire)
+	return batch.NewStarter(s, func(c *call.Acquisition) {
+		start(c, s.grants, s.acquireStep(c.Claims[0]), &batch.FinalAcquire)
 	}, func(c *call.Batch) {
 		q, _ := s.releaseQueue(c.Claims)
-		start(c, q, releaseStep(c.Claims[0]), &share.FinalRelease)
+		start(c, q, releaseStep(c.Claims[0]), &batch.FinalRelease)
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 
 	lib "modernc.org/sqlite/lib"
 
-	"github.com/aaravsoft/leasehold/internal/dialect"
+	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
 	"github.com/aaravsoft/leasehold/store"
 )
 

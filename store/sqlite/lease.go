@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/share"
+	"github.com/aaravsoft/leasehold/internal/database/batch"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -99,7 +99,7 @@ func (s *Store) Release(ctx context.Context, claims []store.Claim) ([]store.Resu
 
 // releaseQueue returns the queue for a release, and whether its commit has to wait for the disk.
 func (s *Store) releaseQueue(claims []store.Claim) (*queue, durability) {
-	if share.NeedsFlush(claims) {
+	if batch.NeedsFlush(claims) {
 		return s.releases, flushed
 	}
 	return s.quickReleases, unflushed

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/call"
-	"github.com/aaravsoft/leasehold/internal/dialect"
-	"github.com/aaravsoft/leasehold/internal/dsn"
+	"github.com/aaravsoft/leasehold/internal/database/dsn"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
+	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
 )
 
 // Store keeps leases in a file. It implements [store.Store], [store.Queuer], [store.Finisher], [store.Notifier],

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/backoff"
+	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
 )
 
 // busyBackoff is the backoff while another process has locked the file. It is short because the file is usually locked

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/call"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/testkit/callpath"
 	"github.com/aaravsoft/leasehold/store"
 )

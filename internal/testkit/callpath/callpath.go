@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/call"
-	"github.com/aaravsoft/leasehold/internal/share"
+	"github.com/aaravsoft/leasehold/internal/database/batch"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -43,12 +43,12 @@ func (s *batched) Passes(st store.Store) bool { return st == s && s.innerPasses(
 
 func (s *batched) newStarter() call.Starter {
 	grants, releases := newQueue("acquire"), newQueue("release")
-	return share.NewStarter(s, func(c *call.Acquisition) {
+	return batch.NewStarter(s, func(c *call.Acquisition) {
 		acquire := func() (store.Result, error) {
 			lease, err := s.Acquire(c.Context(), c.Claims[0])
 			return store.Result{Lease: lease, Err: err}, nil
 		}
-		grants.Start(c, acquire, func(r response, err error) { share.FinalAcquire.Complete(c, r.result, err) })
+		grants.Start(c, acquire, func(r response, err error) { batch.FinalAcquire.Complete(c, r.result, err) })
 	}, func(c *call.Batch) {
 		release := func() (store.Result, error) {
 			results, err := s.Release(c.Context(), c.Claims)
@@ -61,7 +61,7 @@ func (s *batched) newStarter() call.Starter {
 			if err == nil {
 				err = r.err
 			}
-			share.FinalRelease.Complete(c, r.result, err)
+			batch.FinalRelease.Complete(c, r.result, err)
 		})
 	})
 }
@@ -75,8 +75,8 @@ type response struct {
 	panicked any
 }
 
-func newQueue(op string) *share.Queue[request, response] {
-	return &share.Queue[request, response]{Op: op, Slots: share.Slots, Overdue: share.Briefly, Send: sendAll}
+func newQueue(op string) *batch.Queue[request, response] {
+	return &batch.Queue[request, response]{Op: op, Slots: batch.Slots, Overdue: batch.Briefly, Send: sendAll}
 }
 
 // sendAll makes the calls of one batch concurrently. If one of them panics, the whole batch does.

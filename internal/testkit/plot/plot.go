@@ -7,7 +7,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/aaravsoft/leasehold/internal/chart"
+	"github.com/aaravsoft/leasehold/internal/app/chart"
 )
 
 // Lines is a line chart.

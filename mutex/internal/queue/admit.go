@@ -3,7 +3,7 @@ package queue
 import (
 	"time"
 
-	"github.com/aaravsoft/leasehold/mutex/internal/gate"
+	"github.com/aaravsoft/leasehold/mutex/internal/limiter"
 )
 
 // This file decides how long callers wait, and passes their requests through the concurrency limiter.
@@ -37,16 +37,16 @@ func (c *Caller) graceEnds() time.Time {
 }
 
 // admit reports whether the limiter lets a request be sent now. One request serves all callers, so the limiter is told
-// about both the latest and the earliest deadline. See [gate.Need] for urgent. At least one caller must be waiting.
+// about both the latest and the earliest deadline. See [limiter.Need] for urgent. At least one caller must be waiting.
 func (l *Callers) admit(now time.Time, urgent bool) bool {
 	if l.Limiter == nil {
 		return true
 	}
-	patient, hasty := gate.Need{Urgent: true}, gate.Need{Urgent: true}
+	patient, hasty := limiter.Need{Urgent: true}, limiter.Need{Urgent: true}
 	if all := l.all.summary(); !urgent {
-		patient = gate.Need{Since: l.nth(all.callers - 1).joined, Deadline: all.lastDeadline()}
+		patient = limiter.Need{Since: l.nth(all.callers - 1).joined, Deadline: all.lastDeadline()}
 		first, _ := l.all.search(func(s summary) bool { return s.soonest.Equal(all.soonest) })
-		hasty = gate.Need{Since: first.joined, Deadline: all.soonest}
+		hasty = limiter.Need{Since: first.joined, Deadline: all.soonest}
 	}
 	l.limited = !l.Limiter.Admit(now, &l.Ticket, patient, hasty)
 	return !l.limited

@@ -29,5 +29,5 @@
 //   - A caller's grace period begins when its WithWait runs out. It then waits only for one more response.
 //   - A cleanup is a Release that deletes any rows that an abandoned owner ID may have left in the store.
 //   - A survey is a bulk read that finds the free names of a set.
-//   - The limiter is the client's concurrency limiter, which is in package gate.
+//   - The limiter is the client's concurrency limiter, which is in package limiter.
 package queue

@@ -3,7 +3,7 @@ package queue
 import (
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/backoff"
+	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
 	"github.com/aaravsoft/leasehold/store"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/limits"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 )
 
 // This file finds the connections of a pool that the network has dropped silently.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/aaravsoft/leasehold/internal/limits"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 )
 
 // counting returns a Monitor and the number of its checks.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/aaravsoft/leasehold/internal/servererr"
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/store"
 )
 

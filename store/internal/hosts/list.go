@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/servererr"
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 )
 
 // For how long the result of a scan is used without asking the other hosts again.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/servererr"
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 )
 
 // memory is what a store knows about the primary that has its locks.

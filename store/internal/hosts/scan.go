@@ -5,8 +5,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/limits"
-	"github.com/aaravsoft/leasehold/internal/servererr"
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 )
 
 // tick is how often a running scan advances its time. It counts ticks instead of reading the clock, so that a pause of

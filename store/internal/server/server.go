@@ -14,8 +14,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/aaravsoft/leasehold/internal/dsn"
-	"github.com/aaravsoft/leasehold/internal/servererr"
+	"github.com/aaravsoft/leasehold/internal/database/dsn"
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/sweep"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/handle"
+	"github.com/aaravsoft/leasehold/internal/protocol/handle"
 	"github.com/aaravsoft/leasehold/store"
 )
 

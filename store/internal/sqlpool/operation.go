@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/aaravsoft/leasehold/internal/call"
-	"github.com/aaravsoft/leasehold/internal/servererr"
-	"github.com/aaravsoft/leasehold/internal/share"
+	"github.com/aaravsoft/leasehold/internal/database/batch"
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/budget"
 )
@@ -22,7 +22,7 @@ const (
 	// BatchWait is the lock timeout of a statement for which other callers are waiting. Batched statements skip locked
 	// rows where they can, but not every server supports that. It is also the minimum time before those callers get an
 	// additional statement.
-	BatchWait = share.Briefly
+	BatchWait = batch.Briefly
 
 	// parts is the number of groups into which the callers of a failed statement are split.
 	parts = 8
@@ -61,7 +61,7 @@ type Operation[R, A any] struct {
 	pool       *Pool
 	statements Statements[R, A]
 
-	queue *share.Queue[R, reply[R, A]]
+	queue *batch.Queue[R, reply[R, A]]
 	// awaiting limits the statements that wait for a locked row, so that they cannot take all sessions away from the
 	// queue.
 	awaiting *semaphore.Weighted
@@ -71,7 +71,7 @@ type Operation[R, A any] struct {
 // reply is what a caller gets from the queue.
 type reply[R, A any] struct {
 	response *A                           // nil if the claim must be retried
-	next     *share.Queue[R, reply[R, A]] // the queue for the retry; nil to retry alone
+	next     *batch.Queue[R, reply[R, A]] // the queue for the retry; nil to retry alone
 	unclear  bool                         // the statement failed, possibly after its commit
 }
 
@@ -96,14 +96,14 @@ type Exchange[A any] struct {
 
 // NewOperation returns an operation on a pool.
 func NewOperation[R, A any](p *Pool, s Statements[R, A]) *Operation[R, A] {
-	o := &Operation[R, A]{pool: p, statements: s, awaiting: semaphore.NewWeighted(int64(max(1, p.quotas.ordinary/2-share.Slots)))}
+	o := &Operation[R, A]{pool: p, statements: s, awaiting: semaphore.NewWeighted(int64(max(1, p.quotas.ordinary/2-batch.Slots)))}
 	o.queue = o.newQueue()
 	return o
 }
 
-func (o *Operation[R, A]) newQueue() *share.Queue[R, reply[R, A]] {
-	return &share.Queue[R, reply[R, A]]{
-		Op: o.statements.Op, Send: o.send, Slots: share.Slots, Overdue: BatchWait,
+func (o *Operation[R, A]) newQueue() *batch.Queue[R, reply[R, A]] {
+	return &batch.Queue[R, reply[R, A]]{
+		Op: o.statements.Op, Send: o.send, Slots: batch.Slots, Overdue: BatchWait,
 		// Many collations ignore case, so names that differ only in case are never batched together. If a collation
 		// equates names in some other way, the statement fails and is split until those names are apart.
 		Key: func(c R) string { return strings.ToLower(o.statements.Name(c)) },
@@ -130,7 +130,7 @@ func (o *Operation[R, A]) Do(ctx context.Context, c R) (none A, _ error) {
 
 // Start is the nonblocking form of [Operation.Do] (see package call). It passes the response to the route, and starts a
 // goroutine only if the claim cannot be batched, or needs another statement.
-func Start[R, A, T any](o *Operation[R, A], record *call.Call[T], c R, route *share.Route[A, T]) {
+func Start[R, A, T any](o *Operation[R, A], record *call.Call[T], c R, route *batch.Route[A, T]) {
 	if apart := o.statements.Apart; apart != nil && apart(c, o.callers.Load() == 0) {
 		record.Run(func(ctx context.Context) (T, error) {
 			response, err := o.Do(ctx, c)
@@ -202,7 +202,7 @@ func (o *Operation[R, A]) alone(ctx context.Context, c Call, e Exchange[A]) (non
 	return *responses[0], nil
 }
 
-// send implements [share.Queue.Send].
+// send implements [batch.Queue.Send].
 func (o *Operation[R, A]) send(ctx context.Context, take func() []R) ([]reply[R, A], error) {
 	var responses []*A
 	var hurried bool // a single claim was sent with a shorter lock timeout than its own

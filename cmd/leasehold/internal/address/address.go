@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/environ"
-	"github.com/aaravsoft/leasehold/internal/dsn"
-	"github.com/aaravsoft/leasehold/internal/stores"
+	"github.com/aaravsoft/leasehold/internal/app/drivers"
+	"github.com/aaravsoft/leasehold/internal/database/dsn"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -26,7 +26,7 @@ const (
 )
 
 // Store is the part of a store that the subcommands use.
-type Store = stores.Store
+type Store = drivers.Store
 
 // Error is a mistake in the configuration, as opposed to one in the command line. The two have different exit codes.
 type Error struct{ error }
@@ -86,7 +86,7 @@ func (s *Settings) IsDefault() bool {
 // IsFile reports whether the store is an SQLite file.
 func (s *Settings) IsFile() bool {
 	target, source := s.target()
-	return source == "" || stores.Of(target) == stores.SQLite
+	return source == "" || drivers.Of(target) == drivers.SQLite
 }
 
 // Mode describes what a subcommand requires of the store.
@@ -108,9 +108,9 @@ func (s *Settings) Open(ctx context.Context, mode Mode) (st Store, err error) {
 	case s.IsFile():
 		st, err = s.openFile(ctx)
 	case dsn.Trim(target) == "":
-		return nil, errorf("%s is set but empty: set it to %s, or unset it", source, stores.Forms())
-	case stores.Of(stores.AsURL(target)) == nil: // do not quote the text, because a password could be anywhere in it
-		return nil, errorf("%s is not a store: %s; it must be %s", source, dsn.WhyNoURL(target), stores.Forms())
+		return nil, errorf("%s is set but empty: set it to %s, or unset it", source, drivers.Forms())
+	case drivers.Of(drivers.AsURL(target)) == nil: // do not quote the text, because a password could be anywhere in it
+		return nil, errorf("%s is not a store: %s; it must be %s", source, dsn.WhyNoURL(target), drivers.Forms())
 	default:
 		if source == "--store" && HasPassword(target) {
 			s.warn("other users can see the password in --store in the process list: put the URL into $%s instead", StoreVar)

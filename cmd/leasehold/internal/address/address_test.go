@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/environ"
-	"github.com/aaravsoft/leasehold/internal/dsn"
+	"github.com/aaravsoft/leasehold/internal/database/dsn"
 )
 
 func TestLoginsThatAskAPerson(t *testing.T) {

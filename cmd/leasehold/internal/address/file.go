@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/environ"
-	"github.com/aaravsoft/leasehold/internal/stores"
+	"github.com/aaravsoft/leasehold/internal/app/drivers"
 	"github.com/aaravsoft/leasehold/store/sqlite"
 )
 
@@ -54,7 +54,7 @@ func (s *Settings) path() (string, error) {
 	if source == "" {
 		return defaultPath(s.env)
 	}
-	path, err := stores.Path(target)
+	path, err := drivers.Path(target)
 	if err != nil {
 		return "", &Error{err}
 	}

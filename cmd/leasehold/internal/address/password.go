@@ -5,9 +5,9 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/aaravsoft/leasehold/internal/dsn"
-	"github.com/aaravsoft/leasehold/internal/secret"
-	"github.com/aaravsoft/leasehold/internal/stores"
+	"github.com/aaravsoft/leasehold/internal/app/drivers"
+	"github.com/aaravsoft/leasehold/internal/database/dsn"
+	"github.com/aaravsoft/leasehold/internal/database/secret"
 )
 
 // password is the password for the store, and for each replica that has none of its own. The zero value means that
@@ -74,10 +74,10 @@ func (s *Settings) LoginHint() string {
 // withoutPassword returns a connection string without its secrets. It returns false if the string cannot be parsed,
 // because the password could then be anywhere in it.
 func withoutPassword(target string) (string, bool) {
-	target = stores.AsURL(target)
-	k := stores.Of(target)
+	target = drivers.AsURL(target)
+	k := drivers.Of(target)
 	switch k {
-	case stores.SQLite:
+	case drivers.SQLite:
 		return dsn.Trim(target), true
 	case nil:
 		return "", false
@@ -96,7 +96,7 @@ func withoutPassword(target string) (string, bool) {
 // anything that could be one.
 func HasPassword(target string) bool {
 	if safe, ok := withoutPassword(target); ok {
-		return safe != dsn.Trim(stores.AsURL(target))
+		return safe != dsn.Trim(drivers.AsURL(target))
 	}
 	return possiblePassword.MatchString(scheme.ReplaceAllString(target, ""))
 }

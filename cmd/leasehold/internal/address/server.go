@@ -6,35 +6,35 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/dsn"
-	"github.com/aaravsoft/leasehold/internal/stores"
+	"github.com/aaravsoft/leasehold/internal/app/drivers"
+	"github.com/aaravsoft/leasehold/internal/database/dsn"
 )
 
 // IsServer reports whether a text starts like the connection string of a database server.
 func IsServer(text string) bool {
-	text = stores.AsURL(text)
+	text = drivers.AsURL(text)
 	return dsn.Of(text) != nil && strings.Contains(text, "://")
 }
 
 // Server returns the kind of the configured server. If no server is configured, it returns SQL Server, whose script the
 // schema subcommand then prints.
-func (s *Settings) Server() *stores.Kind {
+func (s *Settings) Server() *drivers.Kind {
 	target, _ := s.target()
-	if k := stores.Of(target); k != nil && k != stores.SQLite {
+	if k := drivers.Of(target); k != nil && k != drivers.SQLite {
 		return k
 	}
-	return stores.SQLServer
+	return drivers.SQLServer
 }
 
 // Config returns the settings for a server.
-func (s *Settings) Config() stores.Config {
-	return stores.Config{Schema: s.schema, Table: s.table, Replicas: s.replicas, Password: s.password.current, ReadOnly: s.mode == ReadOnly}
+func (s *Settings) Config() drivers.Config {
+	return drivers.Config{Schema: s.schema, Table: s.table, Replicas: s.replicas, Password: s.password.current, ReadOnly: s.mode == ReadOnly}
 }
 
 // openServer opens a store on a server. The CLI shows and passes on only URLs, because it can remove every secret from
 // those. The store gets an ADO.NET string as it was written, so that it reports the same mistakes as in a Go program.
 func (s *Settings) openServer(ctx context.Context, target string) (_ Store, err error) {
-	if s.url, err = s.Server().ParseURL(stores.AsURL(target)); err != nil {
+	if s.url, err = s.Server().ParseURL(drivers.AsURL(target)); err != nil {
 		return nil, err
 	}
 	s.name, _ = withoutPassword(target)
@@ -50,7 +50,7 @@ func (s *Settings) openServer(ctx context.Context, target string) (_ Store, err 
 	if cfg.Replicas, err = s.Server().CompleteReplicas(s.url, cfg.Replicas); err != nil {
 		return nil, err
 	}
-	st, err := stores.Open(dsn.Trim(target), cfg)
+	st, err := drivers.Open(dsn.Trim(target), cfg)
 	if err != nil {
 		return nil, err
 	}

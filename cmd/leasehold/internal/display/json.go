@@ -9,8 +9,8 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/aaravsoft/leasehold/internal/humanize"
-	"github.com/aaravsoft/leasehold/internal/jobs"
+	"github.com/aaravsoft/leasehold/internal/client/humanize"
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
 	"github.com/aaravsoft/leasehold/store"
 )
 

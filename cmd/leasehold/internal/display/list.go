@@ -5,7 +5,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/aaravsoft/leasehold/internal/humanize"
+	"github.com/aaravsoft/leasehold/internal/client/humanize"
 	"github.com/aaravsoft/leasehold/store"
 )
 

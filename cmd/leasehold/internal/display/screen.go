@@ -14,7 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
-	"github.com/aaravsoft/leasehold/internal/backoff"
+	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
 	"github.com/aaravsoft/leasehold/store"
 )
 

@@ -5,8 +5,8 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/humanize"
-	"github.com/aaravsoft/leasehold/internal/jobs"
+	"github.com/aaravsoft/leasehold/internal/client/humanize"
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
 	"github.com/aaravsoft/leasehold/store"
 )
 

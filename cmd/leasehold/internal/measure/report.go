@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
-	"github.com/aaravsoft/leasehold/internal/chart"
-	"github.com/aaravsoft/leasehold/internal/dsn"
+	"github.com/aaravsoft/leasehold/internal/app/chart"
+	"github.com/aaravsoft/leasehold/internal/database/dsn"
 	"github.com/aaravsoft/leasehold/mutex/tune"
 )
 

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/backoff"
+	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
 )
 
 // supervisorName is the argv[0] of a supervisor. It does not contain "leasehold", so that killing all processes with

@@ -1,0 +1,257 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/aaravsoft/leasehold/internal/client/clock"
+	"github.com/aaravsoft/leasehold/internal/client/humanize"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// Kept is the number of runs that a job's history keeps. It keeps the same number of pauses.
+const Kept = 10
+
+// History holds the latest runs and pauses of one job, newest first. It also includes the last success, however old
+// that is.
+type History []Run
+
+// Last returns the newest run, ignoring pauses.
+func (h History) Last() (Run, bool) { return h.find(func(r Run) bool { return r.Outcome != Paused }) }
+
+// Paused reports whether a pause is in force.
+func (h History) Paused() bool { return len(h) > 0 && h[0].Outcome == Paused && h[0].Took > h[0].Age }
+
+// Current returns the pause that is in force, or else the last run. Every history that [ReadAll] returns has one of the
+// two.
+func (h History) Current() Run {
+	if h.Paused() {
+		return h[0]
+	}
+	last, _ := h.Last()
+	return last
+}
+
+// Success returns the successful run that ended most recently.
+func (h History) Success() (last Run, found bool) {
+	for _, r := range h {
+		if r.Outcome == Succeeded && (!found || r.Ended() < last.Ended()) {
+			last, found = r, true
+		}
+	}
+	return last, found
+}
+
+// Slots returns the number of slots that the job had at its last run, or zero if it was a plain lock.
+func (h History) Slots(job string) int {
+	last, _ := h.Last()
+	if at := strings.LastIndex(job, " ("); at > 0 && last.Name == job && last.InSlotOf(job[:at]) {
+		return 0 // for example, "export (2)" is a slot of "export", and has no slots of its own
+	}
+	return min(last.Slots, store.MaxSurvey)
+}
+
+// Behind returns the run that wrote the given row of the job's lock.
+func (h History) Behind(l store.Lease) (Run, bool) {
+	return h.find(func(r Run) bool { return r.Holds(l) })
+}
+
+// Ended is the label of a run that has released its lock, but whose outcome is not stored yet.
+const Ended = "ended"
+
+// Label returns a word for the state of a job's lock, such as "paused", "done" or "failed". It returns "" while the
+// holder is still working.
+func (h History) Label(l store.Lease) string {
+	run, known := h.Behind(l)
+	switch finished := store.IsFinished(l.Owner); {
+	case (&store.HeldError{Lease: l}).Paused():
+		return string(Paused)
+	case known && run.Outcome != Running && run.Outcome != Succeeded && !store.IsBroken(l.Owner):
+		return run.Word()
+	case finished && run.Outcome == Running:
+		return Ended
+	case finished:
+		return store.Finished
+	}
+	return ""
+}
+
+func (h History) find(is func(Run) bool) (Run, bool) {
+	if i := slices.IndexFunc(h, is); i >= 0 {
+		return h[i], true
+	}
+	return Run{}, false
+}
+
+// split sorts records, and divides them into those that make up the history and those that can be deleted.
+func split(all []Run) (kept History, old []Run) {
+	slices.SortFunc(all, newestFirst)
+	var runs, pauses int
+	succeeded, seen := false, map[string]bool{}
+	for _, r := range all {
+		if seen[r.Owner] { // this is the beginning of a run whose end has a row of its own
+			old = append(old, r)
+			continue
+		}
+		seen[r.Owner] = true
+		count := &runs
+		if r.Outcome == Paused {
+			count = &pauses
+		}
+		if *count++; *count <= Kept || r.Outcome == Succeeded && !succeeded {
+			kept = append(kept, r)
+		} else {
+			old = append(old, r)
+		}
+		succeeded = succeeded || r.Outcome == Succeeded
+	}
+	return kept, old
+}
+
+// Read returns the history of a job. The caller can pass runs that it has not written to the store yet, and they are
+// treated like stored records.
+func Read(ctx context.Context, st store.Inspector, name string, unwritten ...Run) (History, error) {
+	runs, err := recordsOf(ctx, st, name)
+	if err != nil {
+		return nil, err
+	}
+	return settle(ctx, st, append(runs, unwritten...))
+}
+
+// ReadSlots returns the combined history of all slots of a semaphore. For a plain job it is the same as [Read].
+func ReadSlots(ctx context.Context, st store.Inspector, name string) (History, error) {
+	first, err := Read(ctx, st, name)
+	if err != nil {
+		return nil, err
+	}
+	further, _, err := list(ctx, st, rowsFrom(name+" ("), noLimit, func(slot string) bool { return humanize.SlotNumber(name, slot) > 1 })
+	if err != nil {
+		return nil, err
+	}
+	all := first
+	for _, runs := range further {
+		ofJob := func(r Run) bool { return r.InSlotOf(name) }
+		isSlot := slices.ContainsFunc(runs, ofJob) || humanize.SlotNumber(name, runs[0].Name) <= first.Slots(name)
+		if !isSlot {
+			continue
+		}
+		h, err := settle(ctx, st, runs)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, slices.DeleteFunc(h, func(r Run) bool { return r.Outcome != Paused && !ofJob(r) })...)
+	}
+	// Slots run concurrently, so the success that ended last is not always the success that began last. Keep both.
+	h, old := split(all)
+	for _, r := range old {
+		if best, _ := h.Success(); r.Outcome == Succeeded && r.Ended() < best.Ended() {
+			h = append(h, r)
+		}
+	}
+	return h, nil
+}
+
+// ReadAll returns the histories of the jobs whose names start with prefix, sorted by name. It returns no more than most
+// jobs, and reports whether there are more. A name that has never run counts as a job only while it is paused.
+func ReadAll(ctx context.Context, st store.Inspector, prefix string, most int) (all []History, more bool, _ error) {
+	byName, more, err := list(ctx, st, rowsFrom(prefix), most, func(name string) bool { return strings.HasPrefix(name, prefix) })
+	if err != nil {
+		return nil, false, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		h, err := settle(ctx, st, byName[name])
+		if err != nil {
+			return nil, false, err
+		}
+		if _, ran := h.Last(); ran || h.Paused() {
+			all = append(all, h)
+		}
+	}
+	return all, more, nil
+}
+
+// recordsOf returns all records of a job, in no particular order.
+func recordsOf(ctx context.Context, st store.Inspector, name string) ([]Run, error) {
+	byName, _, err := list(ctx, st, rowsOf(name), noLimit, func(job string) bool { return job == name })
+	return byName[name], err
+}
+
+// noLimit makes [list] return all jobs. It is used when the prefix selects one job or its slots.
+const noLimit = -1
+
+// list reads the rows with the given prefix, and returns the records of the wanted jobs by name. It stops after most
+// jobs, and reports whether there are more.
+func list(ctx context.Context, st store.Inspector, prefix string, most int, wanted func(job string) bool) (_ map[string][]Run, more bool, _ error) {
+	byName := map[string][]Run{}
+	for row, err := range st.List(ctx, prefix) {
+		if err != nil {
+			return nil, false, err
+		}
+		if most != noLimit && !strings.Contains(row.Name, store.Records) {
+			// The store does not support records, or a wrapper escapes their names. The records of one job can still be read.
+			break
+		}
+		if r, ok := parse(row); ok && wanted(r.Name) {
+			if more = byName[r.Name] == nil && len(byName) == most; more {
+				break
+			}
+			byName[r.Name] = append(byName[r.Name], r)
+		}
+	}
+	return byName, more, nil
+}
+
+// settle turns the records of a job into its history. A record can be out of date, because a process that dies writes
+// nothing more. So settle looks at the job's lock to find out whether the newest run is still running, or whether the
+// newest pause is still in force.
+func settle(ctx context.Context, st store.Inspector, runs []Run) (_ History, err error) {
+	h, _ := split(runs)
+	for i, r := range h {
+		switch {
+		case r.Outcome == Paused && i > 0:
+			h[i].Took = min(r.Took, h[i-1].Began.Sub(r.Began))
+		case r.Outcome == Paused && r.Took > r.Age:
+			lock, err := st.Get(ctx, r.Name)
+			if err != nil && !errors.Is(err, store.ErrNotFound) {
+				return nil, err
+			}
+			if !IsPause(lock) { // someone broke or deleted the row, and it is unknown when
+				h[i].Took = 0
+			}
+		case r.Outcome != Running:
+		case i > 0 && h[i-1].Outcome != Paused: // a later run has held the lock, so this one cannot be running
+			h[i].Outcome = Unfinished
+		default:
+			if h[i], err = follow(ctx, st, r); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return h, nil
+}
+
+// follow returns the present state of a run whose record says that it is running.
+func follow(ctx context.Context, st store.Inspector, r Run) (Run, error) {
+	lock, err := st.Get(ctx, r.Name)
+	if err != nil && !errors.Is(err, store.ErrNotFound) {
+		return r, err
+	}
+	// A live row proves nothing, because it outlives a crashed holder by the rest of the minimum hold. But only a live
+	// holder keeps renewing the row within its TTL.
+	if lock.Left > 0 && r.Holds(lock) && !IsPause(lock) && clock.DatabaseTime(lock).Sub(lock.Renewed) < r.TTL {
+		r.Took = clock.DatabaseTime(lock).Sub(r.Began)
+		return r, nil
+	}
+	runs, err := recordsOf(ctx, st, r.Name) // the run may have ended since its record was read
+	if err != nil {
+		return r, err
+	}
+	if ended, ok := History(runs).find(func(o Run) bool { return o.Owner == r.Owner && o.Outcome != Running }); ok {
+		return ended, nil
+	}
+	r.Outcome = Unfinished
+	return r, nil
+}

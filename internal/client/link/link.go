@@ -1,0 +1,115 @@
+// Package link is the private side of a guard: what package mutex and its adapters need from it, but applications do not.
+//
+// An exported name has to be supported forever, and nothing here is useful outside this module. So a guard.Guard embeds a
+// [Private] under an unexported alias, and [Of] returns the methods that it holds. They are implemented in guard/link.go.
+package link
+
+import (
+	"context"
+	"database/sql"
+	"sync/atomic"
+
+	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
+)
+
+// Private holds the private methods of a guard.
+type Private struct{ guard Guard }
+
+// Hide returns a Private that holds g.
+func Hide(g Guard) Private { return Private{g} }
+
+func (p Private) reveal() Guard { return p.guard }
+
+// Of returns the private methods of a *guard.Guard.
+func Of(g interface{ reveal() Guard }) Guard { return g.reveal() }
+
+// Guard has the methods of a guard that only this module may call.
+type Guard interface {
+	// Shared returns the state of the guard's grant, which it shares with the guards that have joined it.
+	Shared() *Shared
+
+	// Tie makes part and this guard one composite lock. It must be called before either guard is returned to the
+	// application, and the first call must pass this guard itself.
+	Tie(part Guard)
+
+	// AddCallers tells the guard about enclosing locks that its context does not carry. It must be called before the
+	// guard is returned to the application.
+	AddCallers(callers []Guard)
+
+	// SetIsolation sets the isolation level for DoTx. It must be called before the guard is returned to the application.
+	SetIsolation(level sql.IsolationLevel)
+
+	// Unlocked reports whether the guard that owns the lock has been unlocked.
+	Unlocked() bool
+
+	// CheckDetachable returns an error of class ErrInvalid if the guard cannot give its lock to a handle.
+	CheckDetachable() error
+
+	// Transact is like the guard's DoTx, but works with any driver.
+	Transact(tx Tx) error
+
+	// WarnIfInTransaction calls the client's WarnNested if the guard's DoTx is running.
+	WarnIfInTransaction()
+}
+
+// Client is what a guard knows about the mutex.Client or lease.Lease that has acquired its lock. A mutex.Client has exactly
+// one, so the pointer also tells its guards from those of other clients.
+type Client struct {
+	Dialect    dialect.Rules
+	WarnNested func() // logs that a DoTx has begun inside another one; may be nil
+}
+
+// Shared is the state of one grant that its guard and its client share.
+type Shared struct {
+	// Client is set before a caller gets the guard. It is nil if the application has created the guard itself.
+	Client *Client
+
+	// AfterUnlock is the last step of each UnlockContext that has its result, and gets the context of that call. The client
+	// uses it to wait until the outcome of a job is stored. It is set before a caller gets the guard, and may be nil.
+	AfterUnlock func(context.Context)
+
+	// PostponeOutcome keeps the outcome of a job from being recorded until record is called. It is nil unless the lock is a job.
+	PostponeOutcome func() (record func())
+
+	// CommitsInDoubt counts the commits under this lock that are in flight, or whose outcome is unknown.
+	CommitsInDoubt atomic.Int64
+
+	// Committed is set when a DoTx under this lock has committed.
+	Committed atomic.Bool
+
+	// PartLoss is the first loss of any part, if this grant belongs to a composite lock.
+	PartLoss atomic.Pointer[error]
+}
+
+// Dialect returns the rules for transactions under this lock.
+func (s *Shared) Dialect() dialect.Rules {
+	if s.Client == nil {
+		return dialect.Rules{}
+	}
+	return s.Client.Dialect
+}
+
+// LossReporter is the store of package mutextest, which ends a guard as soon as a test takes its lock away. With any other
+// store, a client learns of a loss only from its next renewal.
+type LossReporter interface {
+	// ReportLosses is called by mutex.New. lose makes the client lose the lock with the given owner ID.
+	ReportLosses(lose func(owner string))
+}
+
+// Tx is the transaction of one DoTx, together with the application's function. The methods are called in the order in
+// which they are listed, until one of them fails.
+type Tx interface {
+	// Begin begins the transaction, and returns it in the form that Fence accepts. work is the guard's context.
+	Begin(work context.Context, level sql.IsolationLevel) (any, error)
+
+	// Run calls the user's function.
+	Run(work context.Context) error
+
+	// Commit commits the transaction. It gives up when ctx is canceled, which happens some time after work is canceled.
+	Commit(ctx context.Context) error
+
+	// End is called after every successful Begin, even after an error or a panic. It rolls the transaction back unless
+	// it has committed. When End returns, the transaction no longer blocks the release of the lock, unless ctx was
+	// canceled first.
+	End(ctx context.Context)
+}
