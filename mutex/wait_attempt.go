@@ -39,7 +39,8 @@ func (at *attempt) cancel() {
 	at.stop()
 }
 
-// run takes all three steps on the calling goroutine.
+// run takes all three steps on the calling goroutine. A plain Lock does not come this way: [nameQueue.ask] starts its
+// attempt without a goroutine.
 func (at *attempt) run(ctx context.Context, unconfirmed func(why error)) tenure.Result {
 	return at.review(at.followUp(ctx, at.acquire(ctx), unconfirmed))
 }

@@ -85,7 +85,7 @@ func TestIdentifiers(t *testing.T) {
 	})
 }
 
-// TestSpelling checks names that differ only in case or spaces.
+// TestCollationDecidesWhichNamesAreOneLock checks names that differ only in case or spaces.
 func TestCollationDecidesWhichNamesAreOneLock(t *testing.T) {
 	t.Parallel()
 	bubble(t, "in a table of the .NET package, equal names are one lock, and the stored spelling is shown", func(t *testing.T) {

@@ -13,6 +13,9 @@ type async = call.Async
 
 // newStarter returns the nonblocking forms of Acquire and Release (see package call). A call needs a goroutine only if
 // its first statement does not succeed outright.
+//
+// s.grants sends [acquireSQL] for one claim, and [acquireManySQL] for several. [newOperations] connects each operation to
+// its statements, and statements.sql has their full text.
 func (s *Store) newStarter() call.Starter {
 	acquire := &batch.Route[attempt, store.Lease]{
 		Settle: func(c store.Claim, a attempt) (store.Lease, bool) {

@@ -7,7 +7,7 @@ package mssql
 // next-waiter-first rule). It deletes the claim's own next-waiter row in the same commit.
 //
 // READPAST skips a next-waiter row that is locked. Some servers wait for it anyway, and the lock timeout then rolls
-// back the grant. In that case [Store.attempt] falls back to acquireSQL.
+// back the grant. In that case [Store.firstAttempt] falls back to acquireSQL.
 const turnSQL = head + declareRow + `, @waiter_row NVARCHAR(200) = @p5, @done INT;
 BEGIN TRANSACTION;
 INSERT INTO {table} ({columns}) SELECT @name, @owner, @now, @now, {@now + @p3}, @p4

@@ -40,6 +40,7 @@ func (c *Calls) Acquire(ctx context.Context, timeout time.Duration, claim store.
 }
 
 // StartAcquire is like [Calls.Acquire], but returns at once. The receiver gets the outcome on another goroutine.
+// The call continues in the store's [Starter], such as the one in store/mssql/starter.go.
 func (c *Calls) StartAcquire(timeout time.Duration, claim store.Claim, receiver Receiver[store.Lease]) *Acquisition {
 	call := c.newAcquisition(claim)
 	call.receiver = receiver

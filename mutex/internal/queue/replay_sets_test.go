@@ -72,7 +72,7 @@ func (w *world) inUse(from, to time.Duration) float64 {
 	return float64(sum) / float64(to-from)
 }
 
-// TestSlotsAreShared logs the figures of the section "Fairness" in docs/performance.md.
+// TestSlotsAreShared logs the figures of the section "Fairness" in benchmarks/README.md.
 func TestSlotsAreShared(t *testing.T) {
 	for _, test := range []struct {
 		slots, processes, callers int

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// TestWaitingSurvivesFaults checks fairness under faults, which needs the whole client. Package replay checks the
+// TestWaitingSurvivesFaults checks fairness under faults, which needs the whole client. Package queue checks the
 // bounds for a healthy store.
 func TestWaitingSurvivesFaults(t *testing.T) {
 	t.Run("a next-waiter row that a grant leaves behind keeps nobody waiting", func(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/aaravsoft/leasehold/examples/sharedlock"
 )
 
-// TestSetsAreFair contains the fairness tests that need the whole client. Package replay checks the bounds for plain
+// TestSetsAreFair contains the fairness tests that need the whole client. Package queue checks the bounds for plain
 // sets on a healthy store.
 func TestSetsAreFair(t *testing.T) {
 	t.Run("hanging calls, lost responses, wrong surveys", countedUnderFaults)
