@@ -29,7 +29,8 @@ it does not affect your locks. Their rows are removed, or expire after about 30
 seconds if doctor is killed. doctor writes nothing if it has found a problem,
 such as a split brain, or if the server could be a replica.
 
-The exit code is 0 if locks work, and 78 if there is a problem.`,
+The exit code is 78 if there is a problem, and otherwise 0. If doctor could not
+try the locks, a line of advice says why.`,
 		Example: `  leasehold doctor --store 'sqlserver://app@db.example.com?database=app'
   leasehold doctor --json | jq -r 'select(.state != "ok") | .remedy'`,
 		Args: cobra.NoArgs,
