@@ -142,12 +142,15 @@ const (
 const nextWaiterPrefix = "leasehold/next/"
 
 // Place returns the name of the next-waiter row of a name. That row can be released, but it cannot be acquired.
-func Place(name string) string {
-	if nextWaiter := nextWaiterPrefix + name; utf16Units(nextWaiter) <= maxName {
-		return nextWaiter
+func Place(name string) string { return nextWaiterPrefix + nextWaiterSuffix(name) }
+
+// nextWaiterSuffix returns the name itself, or its hash if the name is too long to follow the prefix.
+func nextWaiterSuffix(name string) string {
+	if len(nextWaiterPrefix)+utf16Units(name) <= maxName {
+		return name
 	}
 	sum := sha256.Sum256([]byte(name))
-	return nextWaiterPrefix + nonceText.EncodeToString(sum[:])
+	return nonceText.EncodeToString(sum[:])
 }
 
 // IsPlace reports whether name is that of a next-waiter row rather than a lease. It ignores case, as many collations

@@ -27,7 +27,7 @@ type errorRow struct {
 
 func (r errorRow) matches(err error) bool {
 	code := code(err)
-	return slices.ContainsFunc(strings.Fields(r.codes), func(c string) bool { return strings.HasPrefix(code, c) }) &&
+	return code != "" && slices.ContainsFunc(strings.Fields(r.codes), func(c string) bool { return strings.HasPrefix(code, c) }) &&
 		strings.Contains(err.Error(), r.text)
 }
 

@@ -34,7 +34,7 @@ type Tracker struct {
 	// this one is cleaned up.
 	Predecessor *Tracker
 
-	releasing *semaphore.Weighted // held while a Release is in flight
+	releasing semaphore.Weighted // held while a Release is in flight
 
 	hold time.Duration // Release's argument; written before the state becomes finishing, and read only then
 
@@ -45,7 +45,7 @@ type Tracker struct {
 
 // New returns the tracker of the claim's owner ID. limit is the timeout for each call to the store.
 func New(calls *call.Calls, clk *clock.Clock, claim store.Claim, limit time.Duration) *Tracker {
-	return &Tracker{calls: calls, clk: clk, claim: claim, limit: limit, releasing: semaphore.NewWeighted(1)}
+	return &Tracker{calls: calls, clk: clk, claim: claim, limit: limit, releasing: *semaphore.NewWeighted(1)}
 }
 
 // Claim returns the claim that the tracker requests.
