@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/guard"
-	"github.com/aaravsoft/leasehold/internal/client/clock"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/store"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/guard"
 	"github.com/aaravsoft/leasehold/heartbeat"
-	"github.com/aaravsoft/leasehold/internal/client/clock"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"

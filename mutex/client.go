@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 
 	"github.com/aaravsoft/leasehold/heartbeat"
-	"github.com/aaravsoft/leasehold/internal/client/clock"
 	"github.com/aaravsoft/leasehold/internal/client/jobs"
 	"github.com/aaravsoft/leasehold/internal/client/link"
 	"github.com/aaravsoft/leasehold/internal/client/replicas"
 	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
 	"github.com/aaravsoft/leasehold/mutex/internal/queue"

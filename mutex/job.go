@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/client/clock"
 	"github.com/aaravsoft/leasehold/internal/client/jobs"
 	"github.com/aaravsoft/leasehold/internal/client/progress"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/protocol/handle"

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/client/clock"
 	"github.com/aaravsoft/leasehold/internal/client/jobs"
+	"github.com/aaravsoft/leasehold/internal/clock"
 )
 
 // This file implements [RWLock.Write] with a minimum hold, which is called a scheduled writer here.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/aaravsoft/leasehold/internal/client/clock"
 	"github.com/aaravsoft/leasehold/internal/client/humanize"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/store"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/client/clock"
+	"github.com/aaravsoft/leasehold/internal/clock"
 )
 
 // renewal is a renewal that the primary has acknowledged. Once the replicas show expires, the trust window counts from

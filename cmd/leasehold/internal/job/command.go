@@ -10,7 +10,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
-	"github.com/aaravsoft/leasehold/internal/client/clock"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/mutex"
 )
 

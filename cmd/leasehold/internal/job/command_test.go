@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
-	"github.com/aaravsoft/leasehold/internal/client/clock"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	"github.com/aaravsoft/leasehold/mutex/tune"
 	"github.com/aaravsoft/leasehold/store"
