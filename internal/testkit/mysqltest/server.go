@@ -247,7 +247,12 @@ func (s *Server) Snapshot() (restore func() error, err error) {
 }
 
 // Freeze suspends the server. It still accepts connections, but does not respond.
-func (s *Server) Freeze() error { return freeze.Process(s.process.Pid) }
+func (s *Server) Freeze() error {
+	if err := freeze.Process(s.process.Pid); err != nil {
+		return err
+	}
+	return freeze.Await(s.process.Pid)
+}
 
 // Thaw continues a frozen server.
 func (s *Server) Thaw() error { return freeze.Thaw(s.process.Pid) }
