@@ -160,7 +160,7 @@ func say(format string, args ...any) {
 	}
 }
 
-// TestGrowth compares the simulation with the formula of benchmarks/README.md.
+// TestGrowth compares the simulation with the expected rate of renewals.
 func TestGrowth(t *testing.T) {
 	sizes, processes := []int{10, 1000}, []int{1, 10}
 	if *growth {
