@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/chaos_test/history"
+	"github.com/aaravsoft/leasehold/internal/protocol/handle"
 )
 
 // never is the time of a response that has not arrived.
@@ -104,6 +105,9 @@ func ReusedIDs(h history.History) []Violation {
 			if !wasReleased {
 				released[e.Owner] = e.At
 			}
+		case handle.KindOf(e.From) == handle.Borrowed && handle.KindOf(e.Owner) == handle.Detached:
+			// A borrower without a response repeats the handoff to its handle, which another process may have released in the
+			// meantime. That process has seen the handle's row, so the borrower's row is gone, and the handoff is refused.
 		case wasReleased && (e.Kind == history.Grant || e.Kind == history.Sent && e.Op == history.Acquire && e.Detail != history.Abandoned):
 			found = append(found, Violation{
 				Check: Reused, At: e.At, Name: e.Name, Clients: []string{e.Client},
