@@ -40,6 +40,9 @@ type flawedTable struct {
 	blocked int
 	waited  int
 
+	// handedOff, if not nil, is called for each handoff, with the time when its statement began.
+	handedOff func(name string, began time.Time)
+
 	readOnly bool     // the table is a secondary's, and refuses writes
 	log      []change // the changes that secondaries copy
 }
@@ -140,6 +143,7 @@ func (t *flawedTable) statement(ttl time.Duration) (now time.Time, token uint64,
 // Acquire implements [store.Store].
 func (t *flawedTable) Acquire(_ context.Context, c store.Claim) (store.Lease, error) {
 	t.sweep()
+	began := time.Now()
 	now, token, err := t.statement(c.TTL)
 	defer t.mu.Unlock()
 	if err != nil {
@@ -150,6 +154,9 @@ func (t *flawedTable) Acquire(_ context.Context, c store.Claim) (store.Lease, er
 	case c.Predecessor != "" && (row.Owner != c.Predecessor || !row.Expires.After(now)):
 		return store.Lease{}, &store.HeldError{Lease: store.Lease{Name: c.Name}}
 	case c.Predecessor != "" || !found || !row.Expires.After(now):
+		if c.Predecessor != "" && t.handedOff != nil {
+			t.handedOff(c.Name, began)
+		}
 		version := row.Token
 		row = store.Lease{Name: c.Name, Owner: c.Owner, Acquired: now, Expires: now.Add(c.TTL), Token: token}
 		if t.flaw == tokenResets {

@@ -23,11 +23,15 @@ import (
 func TestHandles(t *testing.T) {
 	for _, database := range []struct {
 		name string
-		open func(p profile, seed uint64) topology
+		open func(*handleBoard) topology
 	}{
-		{"one node", func(p profile, seed uint64) topology { return newOneNode(memory.New(), seed, p.clients) }},
-		{"locked rows", func(p profile, seed uint64) topology { return newLocking("", p, seed) }},
-		{"failovers", func(p profile, seed uint64) topology { return newGroup(byOwner, seed, p.clients) }},
+		{"one node", func(b *handleBoard) topology { return newOneNode(memory.New(), b.seed, b.profile.clients) }},
+		{"locked rows", func(b *handleBoard) topology {
+			n := newLocking("", b.profile, b.seed)
+			n.table.(*flawedTable).handedOff = b.handedOff
+			return n
+		}},
+		{"failovers", func(b *handleBoard) topology { return newGroup(byOwner, b.seed, b.profile.clients) }},
 	} {
 		t.Run(database.name, func(t *testing.T) {
 			var branches []map[string]int
@@ -41,7 +45,7 @@ func TestHandles(t *testing.T) {
 				p.open = board.open
 				var topo topology
 				h, l := inBubble(t, p, seed, func() topology {
-					topo = database.open(p, seed)
+					topo = database.open(board)
 					board.start(topo.limits())
 					return topo
 				})
@@ -69,7 +73,32 @@ type handleBoard struct {
 	mu       sync.Mutex
 	rng      *rand.Rand
 	handles  map[string][]*published // by name, oldest first
+	handoffs []handoff
 	outcomes map[string]int
+}
+
+// handoff is the time from when a handoff read the clock until it wrote the row.
+type handoff struct {
+	name         string
+	began, wrote time.Time
+}
+
+func (b *handleBoard) handedOff(name string, began time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.handoffs = append(b.handoffs, handoff{name, began, time.Now()})
+}
+
+// promised returns until when a handle holds its name. If the last Extend has overtaken a handoff that was waiting for the
+// row, the duration counts from the start of that handoff, as the documentation of Extend says. b.mu must be held.
+func (b *handleBoard) promised(name string, h *published) time.Time {
+	extended := h.heldUntil.Add(-h.duration)
+	for _, o := range b.handoffs {
+		if o.name == name && o.began.Before(extended) && o.wrote.After(extended) {
+			return o.began.Add(h.duration)
+		}
+	}
+	return h.heldUntil
 }
 
 // published is a handle, and what the calls with it have promised.
@@ -160,7 +189,7 @@ func (b *handleBoard) locked(name string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, h := range b.handles[name] {
-		early := time.Until(h.heldUntil) - 2*b.limits.clock.Skew
+		early := time.Until(b.promised(name, h)) - 2*b.limits.clock.Skew
 		if early > 0 && !h.mayEnd && b.profile.breaks == 0 {
 			b.t.Errorf("seed %d: %s was locked %v before its handle expired", b.seed, name, early)
 		}

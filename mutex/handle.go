@@ -43,6 +43,9 @@ func (h Handle) Name() (string, error) {
 // Extend makes a detached lock last, from now on, for the duration that was given to [Client.Detach]. It never shortens
 // the lock, and the handle stays the same. If the store has replicas, Extend returns when they show the new expiry.
 //
+// If a borrower's Borrow or Unlock is waiting for a row lock in the database while Extend runs, the duration may count
+// from the start of that wait instead.
+//
 // The error is [ErrLost] if the lock has expired, or was released, adopted or broken. Extend never acquires such a lock
 // again, even if its name is free. If the store is unavailable, Extend retries for five seconds, and then returns
 // [ErrUnavailable]. It is safe to call Extend again after any error.
