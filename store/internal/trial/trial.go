@@ -97,8 +97,9 @@ func (t Target) Run(ctx context.Context) (findings []store.Finding) {
 			continue
 		}
 		granted := i > 0 || how != ""
-		// All steps together take over a hundred round trips, so the caller's time can run out on a healthy server.
-		if granted && errors.Is(ctx.Err(), context.DeadlineExceeded) && errors.Is(err, context.DeadlineExceeded) {
+		// All steps together take over a hundred round trips, so the caller's time can run out on a healthy server. The
+		// error can then be a plain refusal, because a store does not report that it failed to write a next-waiter row.
+		if granted && errors.Is(ctx.Err(), context.DeadlineExceeded) && (errors.Is(err, context.DeadlineExceeded) || !isFinal(err)) {
 			return append(findings, store.Finding{Check: step.Check,
 				Found:  "not proved, and the remaining checks were not tried, because the time for the diagnosis ran out",
 				Remedy: "check again near the database, or when it is less busy; in Go, give Diagnose a later deadline"})

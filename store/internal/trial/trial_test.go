@@ -147,4 +147,8 @@ func TestDeadlineOfTheCallerIsNoProblemOnceAGrantHasWorked(t *testing.T) {
 		<-ctx.Done()
 		return &store.UnavailableError{Err: ctx.Err()}
 	}}).Problem, "a step hangs")
+	assert.False(t, last(0, 20*time.Second, trial.Step{Try: func(ctx context.Context, _ *trial.Scratch) error {
+		<-ctx.Done()
+		return &store.HeldError{}
+	}}).Problem, "the deadline interrupts the write of a next-waiter row")
 }
