@@ -1,7 +1,6 @@
 package mssql
 
 import (
-	"context"
 	"fmt"
 	"reflect"
 	"slices"
@@ -118,10 +117,8 @@ func TestDistantServerIsNoProblem(t *testing.T) {
 	pace.Long(t)
 	withTable(t, func(t *testing.T, sim *mssqlsim.Server, s *Store) {
 		sim.Wire.Inject(tds.Fault{Place: tds.AtReply, Effect: tds.Delay(300 * time.Millisecond)})
-		for limit := 2 * time.Minute; limit > 12*time.Second; limit = limit * 2 / 3 {
-			ctx, cancel := context.WithTimeout(t.Context(), limit)
-			assert.Empty(t, problems(s.Diagnose(ctx)), "within %v", limit)
-			cancel()
-		}
+		// Package trial tests deadlines. Here, one that ended during the fence would stop the fake clock for good, because
+		// database/sql then waits for a mutex until the delayed reply has arrived.
+		assert.Empty(t, problems(s.Diagnose(t.Context())))
 	})
 }
