@@ -57,29 +57,34 @@ func (s *Store) Release(ctx context.Context, claims []store.Claim) ([]store.Resu
 	return observe(ctx, s.admitHeld(), func() ([]store.Result, error) { return s.inner.Release(ctx, claims) })
 }
 
-// newStarter returns the nonblocking forms of Acquire and Release (see package call). Each call reports its own outcome
-// to its [trial].
+// starter has the nonblocking forms of Acquire and Release. Each call reports its own outcome to its [trial].
+type starter struct {
+	breaker *Store
+	inner   call.Starter
+}
+
 func (s *Store) newStarter() call.Starter {
-	inner := call.StarterOf(s.inner)
-	return call.Starter{
-		Acquire: func(c *call.Acquisition) {
-			t, admitted := s.admitClaim(c.Claims[0])
-			if !admitted {
-				c.Go(func(context.Context) (store.Lease, error) { return store.Lease{}, s.refusal() })
-				return
-			}
-			if t != nil {
-				c.AddObserver(t)
-			}
-			inner.Acquire(c)
-		},
-		Release: func(c *call.Batch) {
-			if t := s.admitHeld(); t != nil {
-				c.AddObserver(t)
-			}
-			inner.Release(c)
-		},
+	st := starter{s, call.StarterOf(s.inner)}
+	return call.Starter{StartAcquire: st.startAcquire, StartRelease: st.startRelease}
+}
+
+func (s starter) startAcquire(c *call.Acquisition) {
+	t, admitted := s.breaker.admitClaim(c.Claims[0])
+	if !admitted {
+		c.Go(func(context.Context) (store.Lease, error) { return store.Lease{}, s.breaker.refusal() })
+		return
 	}
+	if t != nil {
+		c.AddObserver(t)
+	}
+	s.inner.StartAcquire(c)
+}
+
+func (s starter) startRelease(c *call.Batch) {
+	if t := s.breaker.admitHeld(); t != nil {
+		c.AddObserver(t)
+	}
+	s.inner.StartRelease(c)
 }
 
 // observe calls f, and reports its outcome to the trial, which may be nil. If ctx is canceled first, that decides the

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
@@ -128,6 +129,20 @@ func (s *Store) ofClaims(ctx context.Context, t *text, claims []store.Claim, som
 			results[some[n]] = a.renewed(claims[some[n]])
 			return nil
 		})
+}
+
+// startRelease is the nonblocking form of [Store.Release], for the single claim of an Unlock. It sends [releaseSQL], or
+// [releaseManySQL] together with concurrent calls.
+func (s *Store) startRelease(c *call.Batch) {
+	resume := func(ctx context.Context, c store.Claim, d deletion, err error) ([]store.Result, error) {
+		return sqlpool.Results([]store.Result{s.resumeRelease(ctx, c, d, err)}, []int{0})
+	}
+	sqlpool.Start(s.releases, c, s.beginRelease(c.Claims[0]), settleRelease, resume)
+}
+
+// settleRelease returns the result if the first statement has deleted the row, and no further one is needed.
+func settleRelease(_ store.Claim, d deletion) ([]store.Result, bool) {
+	return []store.Result{{}}, d.deleted && !d.stillNext
 }
 
 // Release implements [store.Store]. It takes one round trip, or more for a lease that is no longer held.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/database/batch"
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
@@ -18,6 +19,23 @@ func (s *Store) Queues() bool { return true }
 
 // Passes implements [store.Passer].
 func (s *Store) Passes(st store.Store) bool { return st == s }
+
+// startAcquire is the nonblocking form of [Store.Acquire], and the way by which an uncontended Lock enters the store (see
+// [batch.NewStarter]). It sends [insertSQL].
+func (s *Store) startAcquire(c *call.Acquisition) {
+	s.hosts.AllowCommits()
+	sqlpool.Start(s.inserts.operation, c, entryOf(c.Claims[0]), s.settleAcquire, s.resumeAcquire)
+}
+
+// settleAcquire returns the lease if the first attempt has granted it, and no further statement is needed.
+func (s *Store) settleAcquire(c store.Claim, a attempt) (store.Lease, bool) {
+	if !a.showsGrant(c) || a.nextWaiter.Owner == c.Owner { // a next-waiter row that is left needs another statement
+		return store.Lease{}, false
+	}
+	s.sweeper.Start(s.sweep)
+	s.watch.Forget(c)
+	return s.granted(c, a), true
+}
 
 // Acquire implements [store.Store]. It takes one round trip if the name has no row, if another owner holds it, or for a
 // handoff. A second round trip is needed to take over an expired row, to get in line as a waiter, and for a grant after

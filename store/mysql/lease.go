@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
@@ -78,6 +79,20 @@ func (a attempt) result(op string, c entry) store.Result {
 		return store.Result{Err: locked(op)}
 	}
 	return store.Result{Lease: a.row, Err: store.Lost(c.key(), a.row)}
+}
+
+// startRelease is the nonblocking form of [Store.Release], for the single claim of an Unlock. It sends [releaseSQL].
+func (s *Store) startRelease(c *call.Batch) {
+	resume := func(ctx context.Context, c store.Claim, a attempt, err error) ([]store.Result, error) {
+		return sqlpool.Results([]store.Result{s.resumeRelease(ctx, c, a, err)}, []int{0})
+	}
+	sqlpool.Start(s.releases.operation, c, s.beginRelease(c.Claims[0]), settleRelease, resume)
+}
+
+// settleRelease returns the result if the first statement has deleted the row, and no further one is needed.
+func settleRelease(c store.Claim, a attempt) ([]store.Result, bool) {
+	result := a.result("release", releaseEntry(c))
+	return []store.Result{result}, result.Err == nil && a.nextWaiter.Owner != c.Owner
 }
 
 // Release implements [store.Store]. It takes one round trip.

@@ -7,11 +7,24 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/aaravsoft/leasehold/internal/database/batch"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
 	"github.com/aaravsoft/leasehold/store/internal/sweep"
 )
+
+// startAcquire is the nonblocking form of [Store.Acquire], and the way by which an uncontended Lock enters the store (see
+// [batch.NewStarter]). It sends [insertSQL] for a claim that waits, and otherwise [grantSQL].
+func (s *Store) startAcquire(c *call.Acquisition) {
+	s.queues.first(c.Claims[0]).Start(c, c.Claims[0], func(a attempt, err error) {
+		if err == nil && a.state == "granted" {
+			c.Succeed(a.lease)
+		} else {
+			batch.Resume(c, s.resumeAcquire, a, err)
+		}
+	})
+}
 
 // Acquire implements [store.Store]. Concurrent calls are batched into one statement. A claim needs a statement of its
 // own only to wait for a row that another session has locked.

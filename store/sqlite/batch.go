@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/aaravsoft/leasehold/internal/database/batch"
-	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -22,54 +21,17 @@ func (s *Store) newQueue(op string, d durability) *queue {
 	}}
 }
 
-// batched runs a step in a transaction together with the steps of other calls. If any of them fails, each is retried in
-// a transaction of its own.
-func (s *Store) batched(ctx context.Context, q *queue, do step) (store.Result, error) {
-	switch r, err := q.Do(ctx, do); {
-	case err != nil:
-		return store.Result{}, err
-	case r != nil:
-		return *r, nil
+// resume returns the result of a step that has shared a transaction with the steps of other calls. If one of them has
+// failed, resume retries the step in a transaction of its own.
+func resume(ctx context.Context, q *queue, do step, r *store.Result, err error) (store.Result, error) {
+	results := []*store.Result{r}
+	if r == nil && err == nil {
+		results, err = q.Send(ctx, func() []step { return []step{do} })
 	}
-	return alone(ctx, q, do)
-}
-
-// start is the nonblocking form of batched (see package call). The route turns the step's result into the result of the
-// call.
-func start[T any](c *call.Call[T], q *queue, do step, route *batch.Route[store.Result, T]) {
-	q.Start(c, do, func(r *store.Result, err error) {
-		switch {
-		case err != nil:
-			route.Complete(c, store.Result{}, err)
-		case r != nil:
-			route.Complete(c, *r, nil)
-		default:
-			c.Go(func(ctx context.Context) (T, error) {
-				r, err := alone(ctx, q, do)
-				return route.Resume(ctx, c.Claims[0], r, err)
-			})
-		}
-	})
-}
-
-// alone runs a step in a transaction of its own.
-func alone(ctx context.Context, q *queue, do step) (store.Result, error) {
-	results, err := q.Send(ctx, func() []step { return []step{do} })
 	if err != nil {
 		return store.Result{}, err
 	}
 	return *results[0], nil
-}
-
-type async = call.Async
-
-func (s *Store) newStarter() call.Starter {
-	return batch.NewStarter(s, func(c *call.Acquisition) {
-		start(c, s.grants, s.acquireStep(c.Claims[0]), &batch.FinalAcquire)
-	}, func(c *call.Batch) {
-		q, _ := s.releaseQueue(c.Claims)
-		start(c, q, releaseStep(c.Claims[0]), &batch.FinalRelease)
-	})
 }
 
 // runSteps runs the waiting steps in one transaction. It takes them from the queue only once it has locked the file, so

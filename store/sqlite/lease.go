@@ -9,8 +9,21 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/database/batch"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
 )
+
+// startAcquire is the nonblocking form of [Store.Acquire], and the way by which an uncontended Lock enters the store (see
+// [batch.NewStarter]). Its statements are in [tx.acquire].
+func (s *Store) startAcquire(c *call.Acquisition) {
+	s.grants.Start(c, s.acquireStep(c.Claims[0]), func(r *store.Result, err error) {
+		if r != nil && r.Err == nil {
+			c.Succeed(r.Lease)
+		} else {
+			batch.Resume(c, s.resumeAcquire, r, err)
+		}
+	})
+}
 
 // Acquire implements [store.Store]. The fencing token is assigned in the same transaction as the grant, so no other
 // grant can come between them.
@@ -18,7 +31,13 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 	if err := c.Validate(); err != nil {
 		return store.Lease{}, err
 	}
-	r, err := s.batched(ctx, s.grants, s.acquireStep(c))
+	r, err := s.grants.Do(ctx, s.acquireStep(c))
+	return s.resumeAcquire(ctx, c, r, err)
+}
+
+// resumeAcquire continues Acquire after its first transaction.
+func (s *Store) resumeAcquire(ctx context.Context, c store.Claim, first *store.Result, err error) (store.Lease, error) {
+	r, err := resume(ctx, s.grants, s.acquireStep(c), first, err)
 	return r.Lease, cmp.Or(err, r.Err)
 }
 
@@ -82,6 +101,18 @@ func (s *Store) Renew(ctx context.Context, claims []store.Claim) ([]store.Result
 	return results, nil
 }
 
+// startRelease is the nonblocking form of [Store.Release], for the single claim of an Unlock.
+func (s *Store) startRelease(c *call.Batch) {
+	q, _ := s.releaseQueue(c.Claims)
+	q.Start(c, releaseStep(c.Claims[0]), func(r *store.Result, err error) {
+		if r != nil && r.Err == nil {
+			c.Succeed([]store.Result{*r})
+		} else {
+			batch.Resume(c, s.resumeRelease, r, err)
+		}
+	})
+}
+
 // Release implements [store.Store]. It releases all claims in one transaction. If their TTLs are at most a minute, it
 // does not wait for the disk. After a power failure such a row may reappear, and its name then stays locked until the
 // row expires.
@@ -90,7 +121,14 @@ func (s *Store) Release(ctx context.Context, claims []store.Claim) ([]store.Resu
 	if len(claims) != 1 || claims[0].ValidateKey() != nil {
 		return s.batch(ctx, opRelease, d, claims, store.Claim.ValidateKey, (*tx).release)
 	}
-	r, err := s.batched(ctx, q, releaseStep(claims[0]))
+	r, err := q.Do(ctx, releaseStep(claims[0]))
+	return s.resumeRelease(ctx, claims[0], r, err)
+}
+
+// resumeRelease continues the release of a single claim after its first transaction.
+func (s *Store) resumeRelease(ctx context.Context, c store.Claim, first *store.Result, err error) ([]store.Result, error) {
+	q, _ := s.releaseQueue([]store.Claim{c})
+	r, err := resume(ctx, q, releaseStep(c), first, err)
 	if err != nil {
 		return nil, err
 	}
@@ -181,7 +219,7 @@ func (s *Store) Finish(ctx context.Context, c store.Claim, hold time.Duration) (
 	if err := errors.Join(c.ValidateKey(), store.ValidateHold(hold)); err != nil {
 		return store.Lease{}, err
 	}
-	result, err := s.batched(ctx, s.releases, func(t *tx) (store.Result, error) {
+	finish := func(t *tx) (store.Result, error) {
 		r, err := t.row(c.Name)
 		if err != nil {
 			return store.Result{}, err
@@ -195,6 +233,8 @@ func (s *Store) Finish(ctx context.Context, c store.Claim, hold time.Duration) (
 		r.owner, r.renewed = store.FinishedOwner(c.Owner), t.now.wall
 		r.lasts(min(time.Duration(r.acquired+int64(hold)-t.now.wall), hold), t.now) // never longer than the minimum hold, even if the clock was set back
 		return store.Result{Lease: r.lease(t.now)}, t.save(r)
-	})
+	}
+	first, err := s.releases.Do(ctx, finish)
+	result, err := resume(ctx, s.releases, finish, first, err)
 	return result.Lease, cmp.Or(err, result.Err)
 }

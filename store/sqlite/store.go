@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/database/batch"
 	"github.com/aaravsoft/leasehold/internal/database/dsn"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
@@ -48,6 +49,8 @@ type Store struct {
 	closeErr error
 }
 
+type async = call.Async
+
 // openLimit is how long Open waits if another program has locked the file.
 const openLimit = 5 * time.Second
 
@@ -85,7 +88,7 @@ func open(path string, clock clock) (*Store, error) {
 	s.grants = s.newQueue(opAcquire, flushed)
 	s.releases = s.newQueue(opRelease, flushed)
 	s.quickReleases = s.newQueue(opRelease, unflushed)
-	s.async = call.NewAsync(s, s.newStarter)
+	s.async = call.NewAsync(s, func() call.Starter { return batch.NewStarter(s, s.startAcquire, s.startRelease) })
 	s.turn <- struct{}{}
 	ctx, cancel := context.WithTimeout(context.Background(), openLimit)
 	defer cancel()

@@ -11,15 +11,15 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// Call is one call to a store, with a result of type T. The store must end it exactly once, with either [Call.Succeed]
-// or [Call.Go].
+// Call is one call to a store, with a result of type T. The store must end it exactly once, with [Call.Succeed],
+// [Call.Fail], [Call.Go] or [Call.Run].
 type Call[T any] struct {
 	// Claims are the arguments of an Acquire, a Renew or a Release.
 	Claims []store.Claim
 
 	op       string // names the operation in errors
 	limiter  *hungCallLimiter
-	send     func(*Call[T])               // hands the call to the store, without blocking
+	send     func(*Call[T])               // hands the call to the store without blocking, like the functions of a [Starter]
 	check    func(*Call[T], T) (T, error) // looks for bugs of the store in a successful result; may be nil
 	receiver Receiver[T]
 
@@ -69,10 +69,11 @@ func (c *Call[T]) start() {
 	admitted := c.turn == nil
 	c.mu.Unlock()
 	if admitted {
-		c.begin()
+		c.send(c)
 	}
 }
 
+// begin implements [delayedCall].
 func (c *Call[T]) begin() { c.send(c) }
 
 // setTimeout prepares the call for start. The store's context is canceled a little before the timeout. That gives a
@@ -199,6 +200,12 @@ func (c *Call[T]) whyCanceled() error {
 // an Acquire on another goroutine than the one that started it. A release may complete on that goroutine, because its
 // receiver only wakes the caller.
 func (c *Call[T]) Succeed(value T) { c.deliver(c.examine(value, nil)) }
+
+// Fail ends the call with an error. It does so on a new goroutine, because examining an error calls methods of the caller's
+// context, which may be the user's code.
+func (c *Call[T]) Fail(err error) {
+	c.Go(func(context.Context) (none T, _ error) { return none, err })
+}
 
 // Go ends the call with the result of f, which runs on a new goroutine and may block or panic.
 func (c *Call[T]) Go(f func(context.Context) (T, error)) {

@@ -40,7 +40,9 @@ func (c *Calls) Acquire(ctx context.Context, timeout time.Duration, claim store.
 }
 
 // StartAcquire is like [Calls.Acquire], but returns at once. The receiver gets the outcome on another goroutine.
-// The call continues in the store's [Starter], such as the one in store/mssql/starter.go.
+//
+// The call continues in the startAcquire method of the circuit breaker (store/breaker/calls.go), if the client has one, and
+// then in that of the store, such as the one in store/mssql/acquire.go.
 func (c *Calls) StartAcquire(timeout time.Duration, claim store.Claim, receiver Receiver[store.Lease]) *Acquisition {
 	call := c.newAcquisition(claim)
 	call.receiver = receiver
@@ -54,7 +56,7 @@ func (c *Calls) newAcquisition(claim store.Claim) *Acquisition {
 	if claim.Predecessor != "" { // an Unlock waits for a handoff, so hung acquisitions must not delay it
 		limiter = &c.handoffs
 	}
-	return &Acquisition{Claims: []store.Claim{claim}, op: "acquire", limiter: limiter, send: c.starter.Acquire, check: checkGrant}
+	return &Acquisition{Claims: []store.Claim{claim}, op: "acquire", limiter: limiter, send: c.starter.StartAcquire, check: checkGrant}
 }
 
 // Renew is like [Calls.Acquire], for the store's Renew. If the error is nil, there is one result for each claim. The
@@ -74,7 +76,7 @@ func (c *Calls) Renew(ctx context.Context, timeout time.Duration, claims []store
 
 // Release is like [Calls.Renew], for the store's Release.
 func (c *Calls) Release(ctx context.Context, timeout time.Duration, claims []store.Claim, late func([]store.Result, error)) ([]store.Result, error) {
-	return newBatch("release", &c.releases, claims, c.starter.Release).wait(ctx, timeout, late)
+	return newBatch("release", &c.releases, claims, c.starter.StartRelease).wait(ctx, timeout, late)
 }
 
 // Finish calls the Finish method of a [store.Finisher], and returns its result in the same form as Release.

@@ -69,7 +69,7 @@ func (c *Calls) sendCleanUps() {
 			<-returned // the cleanups must hear that the call is hung before they get its result
 			distribute(taken, results, err)
 		}
-		results, err := newBatch("release", &c.cleanups, claims, c.starter.Release).wait(context.Background(), time.Until(deadline), late)
+		results, err := newBatch("release", &c.cleanups, claims, c.starter.StartRelease).wait(context.Background(), time.Until(deadline), late)
 		distribute(taken, results, err)
 		close(returned)
 	}

@@ -14,10 +14,12 @@ type Acquisition = Call[store.Lease]
 type Batch = Call[[]store.Result]
 
 // Starter starts the two calls that every lock makes. Its functions must not block, because a client calls them with its
-// mutex held. Each of them must eventually end the call, with the same result as the store's method of the same name.
+// mutex held. Each of them must eventually end the call, with the same result as the store's Acquire or Release.
+//
+// In the circuit breaker and in every store, these functions are methods with the names startAcquire and startRelease.
 type Starter struct {
-	Acquire func(*Acquisition)
-	Release func(*Batch)
+	StartAcquire func(*Acquisition)
+	StartRelease func(*Batch)
 }
 
 // Async is the field through which a store of this module offers a [Starter]. The store embeds it under an unexported
@@ -61,8 +63,8 @@ func StarterOf(st store.Store) Starter {
 		return st.(offerer).offer().newStarter()
 	}
 	return Starter{
-		Acquire: func(c *Acquisition) { RunAcquire(c, st) },
-		Release: func(c *Batch) { RunRelease(c, st) },
+		StartAcquire: func(c *Acquisition) { RunAcquire(c, st) },
+		StartRelease: func(c *Batch) { RunRelease(c, st) },
 	}
 }
 

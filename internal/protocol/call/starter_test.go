@@ -26,7 +26,7 @@ type collecting struct {
 func newCollecting() *collecting {
 	s := &collecting{calls: make(chan *call.Acquisition, 1000)}
 	s.Async = call.NewAsync(s, func() call.Starter {
-		return call.Starter{Acquire: func(c *call.Acquisition) { s.calls <- c }}
+		return call.Starter{StartAcquire: func(c *call.Acquisition) { s.calls <- c }}
 	})
 	return s
 }

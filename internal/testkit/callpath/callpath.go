@@ -48,7 +48,7 @@ func (s *batched) newStarter() call.Starter {
 			lease, err := s.Acquire(c.Context(), c.Claims[0])
 			return store.Result{Lease: lease, Err: err}, nil
 		}
-		grants.Start(c, acquire, func(r response, err error) { batch.FinalAcquire.Complete(c, r.result, err) })
+		grants.Start(c, acquire, func(r response, err error) { batch.EndAcquire(c, r.result, err) })
 	}, func(c *call.Batch) {
 		release := func() (store.Result, error) {
 			results, err := s.Release(c.Context(), c.Claims)
@@ -61,7 +61,7 @@ func (s *batched) newStarter() call.Starter {
 			if err == nil {
 				err = r.err
 			}
-			batch.FinalRelease.Complete(c, r.result, err)
+			batch.EndRelease(c, r.result, err)
 		})
 	})
 }

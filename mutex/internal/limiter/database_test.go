@@ -125,9 +125,9 @@ func (db *database) open() *remote {
 	}
 	r.async = call.NewAsync(r, func() call.Starter {
 		return batch.NewStarter(r, func(c *call.Acquisition) {
-			r.grants.Start(c, c.Claims[0], func(res store.Result, err error) { batch.FinalAcquire.Complete(c, res, err) })
+			r.grants.Start(c, c.Claims[0], func(res store.Result, err error) { batch.EndAcquire(c, res, err) })
 		}, func(c *call.Batch) {
-			r.releases.Start(c, c.Claims[0], func(res store.Result, err error) { batch.FinalRelease.Complete(c, res, err) })
+			r.releases.Start(c, c.Claims[0], func(res store.Result, err error) { batch.EndRelease(c, res, err) })
 		})
 	})
 	return r

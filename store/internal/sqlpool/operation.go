@@ -128,13 +128,16 @@ func (o *Operation[R, A]) Do(ctx context.Context, c R) (none A, _ error) {
 	return response, Unclear(err)
 }
 
-// Start is the nonblocking form of [Operation.Do] (see package call). It passes the response to the route, and starts a
-// goroutine only if the claim cannot be batched, or needs another statement.
-func Start[R, A, T any](o *Operation[R, A], record *call.Call[T], c R, route *batch.Route[A, T]) {
+// Start is the nonblocking form of [Operation.Do], and ends the call. settle gets the response first, and returns the
+// call's result if that is a plain success. It must not block. Every other outcome goes to resume, as in [batch.Resume].
+func Start[R, A, T any](
+	o *Operation[R, A], record *call.Call[T], c R,
+	settle func(store.Claim, A) (T, bool), resume func(context.Context, store.Claim, A, error) (T, error),
+) {
 	if apart := o.statements.Apart; apart != nil && apart(c, o.callers.Load() == 0) {
 		record.Run(func(ctx context.Context) (T, error) {
 			response, err := o.Do(ctx, c)
-			return route.Resume(ctx, record.Claims[0], response, err)
+			return resume(ctx, record.Claims[0], response, err)
 		})
 		return
 	}
@@ -144,16 +147,19 @@ func Start[R, A, T any](o *Operation[R, A], record *call.Call[T], c R, route *ba
 			record.Go(func(ctx context.Context) (T, error) {
 				response, err := o.askAgain(ctx, c, r)
 				o.callers.Add(-1)
-				return route.Resume(ctx, record.Claims[0], response, Unclear(err))
+				return resume(ctx, record.Claims[0], response, Unclear(err))
 			})
 			return
 		}
 		o.callers.Add(-1)
-		var response A
-		if err == nil {
-			response = *r.response
+		var none A
+		if err != nil {
+			batch.Resume(record, resume, none, err)
+		} else if result, ok := settle(record.Claims[0], *r.response); ok {
+			record.Succeed(result)
+		} else {
+			batch.Resume(record, resume, *r.response, nil)
 		}
-		route.Complete(record, response, err)
 	})
 }
 
