@@ -162,7 +162,7 @@ func (a *adoption) attempt(ctx context.Context, first bool) result {
 	if err := a.awaitReplicas(ctx, grant.Lease, a.timing.confirm); err != nil {
 		return result{err: err}
 	}
-	if grant = (&attempt{client: c, timing: a.timing}).rejectSlowGrant(grant); grant.Err != nil {
+	if grant = c.rejectSlowGrant(grant, a.timing); grant.Err != nil {
 		return result{err: grant.Err}
 	}
 	c.hold(a.waiter, t, a.timing, grant, func(*heldLock) {})

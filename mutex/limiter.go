@@ -112,13 +112,6 @@ func (c *Client) beginRelease() limiter.Call {
 	return c.limiter.SendRelease(time.Now())
 }
 
-// beginCleanup is like beginRelease, for an owner ID that was given up.
-func (c *Client) beginCleanup() limiter.Call {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.limiter.SendCleanup(time.Now())
-}
-
 // endCall tells the limiter that a call has ended, and wakes the requests that now fit. Client.mu must be held.
 func (c *Client) endCall(call limiter.Call, outcome limiter.Outcome) {
 	c.limiter.End(time.Now(), call, outcome)

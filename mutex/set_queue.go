@@ -21,10 +21,9 @@ type setQueue struct {
 	trackers map[*queue.Bid]*tenure.Tracker // the owner ID of each bid, until it is granted or cleaned up
 	newest   *heldLock                      // the lock that was granted last, while it is held
 
-	requests context.Context
-	cancel   context.CancelFunc                // cancels the requests in flight
-	cancels  map[*queue.Bid]context.CancelFunc // each cancels one of them
-	asked    time.Time                         // when the first request since the last response was sent, or zero
+	attempts     map[*queue.Bid]*attempt // the attempts in flight that have not been canceled
+	cancelSurvey context.CancelFunc      // cancels the latest bulk read; nil before the first one
+	asked        time.Time               // when the first request since the last response was sent, or zero
 }
 
 // enqueue puts a caller in the queue of the set.
@@ -38,9 +37,8 @@ func (s *Set) enqueue(w *waiter) (*waitList, error) {
 	q := c.sets[s.line]
 	if q == nil {
 		q = &setQueue{waitList: waitList{set: s}, rules: queue.NewSet(s.names, c.nextWaiters, &s.turns, nil), trackers: map[*queue.Bid]*tenure.Tracker{}}
-		q.cancels = map[*queue.Bid]context.CancelFunc{}
+		q.attempts = map[*queue.Bid]*attempt{}
 		q.init(c, s.label, q, &q.rules.Callers)
-		q.requests, q.cancel = context.WithCancel(context.Background())
 		c.sets[s.line] = q
 	}
 	q.rules.Join(time.Now(), &w.Caller)
@@ -50,8 +48,24 @@ func (s *Set) enqueue(w *waiter) (*waitList, error) {
 
 func (q *setQueue) close() {
 	q.refuseAll(ErrClosed)
-	q.cancel()
+	q.cancelAll()
 	q.advance()
+}
+
+func (q *setQueue) cancel(b *queue.Bid) {
+	if at := q.attempts[b]; at != nil {
+		at.cancel()
+		delete(q.attempts, b)
+	}
+}
+
+func (q *setQueue) cancelAll() {
+	for b := range q.attempts {
+		q.cancel(b)
+	}
+	if q.cancelSurvey != nil {
+		q.cancelSurvey()
+	}
 }
 
 // advance implements [waitQueue].
@@ -76,19 +90,16 @@ func (q *setQueue) advance() {
 func (q *setQueue) follow(plan queue.Plan) bool {
 	c := q.client
 	for _, b := range plan.Cancel {
-		q.cancels[b]()
+		q.cancel(b)
 	}
 	if plan.Stop {
-		q.cancel()
-		q.requests, q.cancel = context.WithCancel(context.Background())
+		q.cancelAll()
 	}
 	for _, b := range plan.GiveUp {
-		t := q.trackers[b]
-		c.tasks.start(func() {
-			q.cleanUp(t, b.Claim.TTL, func() {
-				delete(q.trackers, b)
-				q.rules.Cleaned(b)
-			})
+		c.startCleanup(q.trackers[b], c.releaseLimit(b.Claim.TTL), func() {
+			delete(q.trackers, b)
+			q.rules.Cleaned(b)
+			q.advance()
 		})
 	}
 	if !plan.Survey && plan.Ask == nil {
@@ -97,26 +108,14 @@ func (q *setQueue) follow(plan queue.Plan) bool {
 	if q.asked.IsZero() {
 		q.asked = time.Now()
 	}
-	ctx, r := q.requests, c.limiter.Send(time.Now())
-	if plan.Survey {
+	if r := c.limiter.Send(time.Now()); plan.Survey {
+		ctx, cancel := context.WithCancel(context.Background())
+		q.cancelSurvey = cancel
 		c.tasks.start(func() { q.survey(ctx, r) })
 	} else {
-		t := q.tenureOf(plan.Ask)
-		ctx, q.cancels[plan.Ask] = context.WithCancel(ctx)
-		c.tasks.start(func() { q.ask(ctx, r, plan.Ask, t) })
+		q.startAttempt(plan.Ask, r)
 	}
 	return true
-}
-
-func (q *setQueue) tenureOf(b *queue.Bid) *tenure.Tracker {
-	if q.trackers[b] == nil {
-		line := ""
-		if b.SetLine {
-			line = q.set.line
-		}
-		q.trackers[b] = q.client.newTracker(b.Name, line, b.Claim, q.client.cfg.timing(b.Claim.TTL))
-	}
-	return q.trackers[b]
 }
 
 // minSurveyLimit is the minimum timeout of a bulk read. Reading many names takes time, however short the TTL is.
@@ -184,25 +183,39 @@ func (s guardedSurveyor) Survey(ctx context.Context, names []string) (found stor
 	return found, err
 }
 
-// ask makes one attempt for a name of the set. If the name is granted, the first caller gets the guard.
-func (q *setQueue) ask(ctx context.Context, r limiter.Call, b *queue.Bid, t *tenure.Tracker) {
+// startAttempt requests one name of the set. It is called with Client.mu held.
+func (q *setQueue) startAttempt(b *queue.Bid, r limiter.Call) {
 	c, timing := q.client, q.client.cfg.timing(b.Claim.TTL)
-	at := &attempt{client: c, tracker: t, timing: timing, began: time.Now(), waits: b.Waits, waited: b.Waited, call: r}
-	res := at.run(ctx, func(why error) {
-		q.last, q.asked = why, time.Time{}
-		q.rules.Confirming(b)
-		q.advance()
-	})
+	if q.trackers[b] == nil {
+		line := ""
+		if b.SetLine {
+			line = q.set.line
+		}
+		q.trackers[b] = c.newTracker(b.Name, line, b.Claim, timing)
+	}
+	at := &attempt{client: c, queue: q, bid: b, tracker: q.trackers[b], timing: timing, began: time.Now(), waits: b.Waits, waited: b.Waited, call: r}
+	q.attempts[b] = at
+	at.start()
+}
 
+// confirming implements [waitQueue].
+func (q *setQueue) confirming(at *attempt, why error) {
+	q.last, q.asked = why, time.Time{}
+	q.rules.Confirming(at.bid)
+	q.advance()
+}
+
+// attempted implements [waitQueue].
+func (q *setQueue) attempted(at *attempt, res tenure.Result) {
+	c, b := q.client, at.bid
 	c.mu.Lock()
-	w := q.report(ctx, b, res, timing)
-	q.cancels[b]()
-	delete(q.cancels, b)
+	w := q.report(at, res)
+	delete(q.attempts, b)
 	q.advance()
 	c.endRequest(&at.call, res)
 	c.mu.Unlock()
 	if w != nil {
-		c.hold(w, t, timing, res, func(h *heldLock) {
+		c.hold(w, at.tracker, at.timing, res, func(h *heldLock) {
 			q.newest = h
 			h.leaveSet = func() {
 				if q.newest == h {
@@ -216,10 +229,10 @@ func (q *setQueue) ask(ctx context.Context, r limiter.Call, b *queue.Bid, t *ten
 }
 
 // report passes the result of an attempt to the rules. It returns the waiter who gets the grant, or nil.
-func (q *setQueue) report(ctx context.Context, b *queue.Bid, res tenure.Result, timing timing) (w *waiter) {
-	now := time.Now()
+func (q *setQueue) report(at *attempt, res tenure.Result) (w *waiter) {
+	now, b := time.Now(), at.bid
 	q.asked = time.Time{}
-	switch q.note(res, timing, ctx.Err() != nil) {
+	switch q.note(res, at.timing, at.canceled) {
 	case tenure.Granted:
 		if w = q.winner(q.rules.Granted(now, b), res.Lease); w != nil {
 			delete(q.trackers, b)
@@ -238,7 +251,7 @@ func (q *setQueue) report(ctx context.Context, b *queue.Bid, res tenure.Result, 
 		q.rules.Postponed(now, call.RetryAfter(res.Err))
 	case tenure.Failed:
 		switch failed, ok := errors.AsType[*UnavailableError](res.Err); {
-		case ctx.Err() != nil:
+		case at.canceled:
 			q.rules.Canceled(now, b)
 		case ok && failed.Busy:
 			q.rules.Busy(now, b)

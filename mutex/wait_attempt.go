@@ -14,13 +14,16 @@ import (
 	"github.com/aaravsoft/leasehold/store/breaker"
 )
 
-// attempt is one try to get a name from the store. It has three steps:
+// attempt is one try to get a name from the store, for the queue of that name or of a set. Its steps are in this file, in
+// the order in which they run:
 //
-//  1. The tracker of the attempt's owner ID sends an Acquire.
+//  1. [attempt.start] sends an Acquire, and [attempt.responded] gets the result.
 //  2. [attempt.followUp] makes further calls, if the result needs any. It usually does not.
-//  3. [attempt.review] decides whether a grant can become a guard.
+//  3. [attempt.finish] decides whether a grant can become a guard, and gives the result to the queue.
 type attempt struct {
 	client  *Client
+	queue   waitQueue
+	bid     *queue.Bid // nil unless the queue is that of a set
 	tracker *tenure.Tracker
 	timing  timing
 	began   time.Time
@@ -33,41 +36,53 @@ type attempt struct {
 	canceled bool
 }
 
+// start sends the Acquire, and returns at once. It is called with Client.mu held.
+func (at *attempt) start() {
+	at.client.tasks.add()
+	at.stop = at.tracker.StartAcquire(at.waits && at.client.nextWaiters, at.waited, at.responded)
+}
+
 // cancel ends the attempt early, because no caller waits for it any more. It is called with Client.mu held.
 func (at *attempt) cancel() {
 	at.canceled = true
 	at.stop()
 }
 
-// run takes all three steps on the calling goroutine. A plain Lock does not come this way: [nameQueue.ask] starts its
-// attempt without a goroutine.
-func (at *attempt) run(ctx context.Context, unconfirmed func(why error)) tenure.Result {
-	return at.review(at.followUp(ctx, at.acquire(ctx), unconfirmed))
-}
-
-func (at *attempt) acquire(ctx context.Context) tenure.Result {
-	return at.tracker.Acquire(ctx, at.waits && at.client.nextWaiters, at.waited)
-}
-
-// needsFollowUp reports whether followUp has anything to do for this result.
-func (at *attempt) needsFollowUp(res tenure.Result) bool {
-	if res.Held != nil {
-		return at.client.cleaner.Has(res.Held.Lease.Owner)
+// responded gets the result of the Acquire. It must not block, because its goroutine may have the results of other names to
+// deliver.
+func (at *attempt) responded(res tenure.Result) {
+	c := at.client
+	if res.Held != nil && c.cleaner.Has(res.Held.Lease.Owner) || res.Kind == tenure.Granted && c.replicas != nil {
+		go at.followUp(res)
+	} else {
+		at.finish(res)
 	}
-	return res.Kind == tenure.Granted && at.client.replicas != nil
 }
 
 // followUp makes the calls that some results need. If the Acquire was refused because of a row that this client failed to
-// delete earlier, followUp deletes that row and retries. After a grant, it waits until the replicas show the row. During
-// that wait, it calls unconfirmed with the reason for the delay, with Client.mu held.
-func (at *attempt) followUp(ctx context.Context, res tenure.Result, unconfirmed func(why error)) tenure.Result {
+// delete earlier, followUp deletes that row and retries. After a grant, it waits until the replicas show the row.
+func (at *attempt) followUp(res tenure.Result) {
 	c := at.client
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	c.mu.Lock()
+	if at.stop = cancel; at.canceled {
+		cancel()
+	}
+	c.mu.Unlock()
+
 	for res.Held != nil && c.cleaner.Clear(ctx, res.Held.Lease.Owner, at.timing.attempt()) {
-		res = at.acquire(ctx)
+		res = at.tracker.Acquire(ctx, at.waits && c.nextWaiters, at.waited)
 	}
-	if res.Kind != tenure.Granted || c.replicas == nil {
-		return res
+	if res.Kind == tenure.Granted && c.replicas != nil {
+		res = at.awaitReplicas(ctx, res)
 	}
+	at.finish(res)
+}
+
+// awaitReplicas makes a grant unusable unless all replicas show it in time.
+func (at *attempt) awaitReplicas(ctx context.Context, res tenure.Result) tenure.Result {
+	c := at.client
 	// The wait for the replicas puts no load on the store, and fewer requests would not shorten it. So it does not count
 	// against the concurrency limit.
 	c.mu.Lock()
@@ -82,7 +97,7 @@ func (at *attempt) followUp(ctx context.Context, res tenure.Result, unconfirmed 
 	}, func(why error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		unconfirmed(why)
+		at.queue.confirming(at, why)
 	})
 	if res.Err != nil {
 		res.Kind = tenure.Unusable
@@ -94,15 +109,16 @@ func (at *attempt) followUp(ctx context.Context, res tenure.Result, unconfirmed 
 	return res
 }
 
-// review returns the final result of the attempt, and reports a failure to the hooks. If the result is Granted, the grant
-// can become a guard.
-func (at *attempt) review(res tenure.Result) tenure.Result {
-	if res = at.rejectSlowGrant(res); res.Err != nil {
+// finish reports a failure to the hooks, and gives the final result to the queue: see [nameQueue.attempted].
+func (at *attempt) finish(res tenure.Result) {
+	c := at.client
+	defer c.tasks.done()
+	if res = c.rejectSlowGrant(res, at.timing); res.Err != nil {
 		res.Kind = kindOf(res.Err, res.Kind)
 		claim := at.tracker.Claim()
-		at.client.events.emit(evRefused, Event{Name: claim.Name, Owner: claim.Owner, Waited: at.waited + time.Since(at.began), Err: res.Err})
+		c.events.emit(evRefused, Event{Name: claim.Name, Owner: claim.Owner, Waited: at.waited + time.Since(at.began), Err: res.Err})
 	}
-	return res
+	at.queue.attempted(at, res)
 }
 
 // roundTrips is the minimum number of round trips that must fit into a TTL. Two of them must fit between a renewal and the
@@ -110,8 +126,8 @@ func (at *attempt) review(res tenure.Result) tenure.Result {
 const roundTrips = 4
 
 // rejectSlowGrant makes a grant unusable if its trust window would end before its first renewal.
-func (at *attempt) rejectSlowGrant(res tenure.Result) tenure.Result {
-	t, took := at.timing, at.client.clk.Now().Since(res.Sent)
+func (c *Client) rejectSlowGrant(res tenure.Result, t timing) tenure.Result {
+	took := c.clk.Now().Since(res.Sent)
 	if res.Kind == tenure.Granted && t.trust()-took < t.renew {
 		res.Kind, res.Err = tenure.Unusable, &store.UnavailableError{Op: "acquire", Err: fmt.Errorf(
 			"the grant took %v, too long for a TTL of %v; with a store this slow use at least %v",
@@ -137,15 +153,21 @@ func (c *Client) newTracker(name, line string, what queue.Claim, timing timing) 
 	t := tenure.New(c.calls, c.clk, claim, timing.attempt())
 	t.UsefulFor = timing.trust() - timing.renew
 	within := timing.attempt()
-	t.Late = func() { c.tasks.start(func() { c.releaseLateGrant(t, within) }) }
+	t.Late = func() { c.startCleanup(t, within, func() {}) }
 	return t
 }
 
-// releaseLateGrant deletes a row that was granted after its owner ID had been given up.
-func (c *Client) releaseLateGrant(t *tenure.Tracker, within time.Duration) {
-	call := c.beginCleanup()
-	c.cleaner.GiveUp(t, within)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.endCall(call, limiter.Untimed)
+// startCleanup gives up an owner ID, and deletes in the background any row that its requests may have written. Then it
+// calls done with Client.mu held.
+func (c *Client) startCleanup(t *tenure.Tracker, within time.Duration, done func()) {
+	c.tasks.start(func() {
+		c.mu.Lock()
+		call := c.limiter.SendCleanup(time.Now())
+		c.mu.Unlock()
+		c.cleaner.GiveUp(t, within)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		done()
+		c.endCall(call, limiter.Untimed) // not a latency sample, because the cleanup may have sent no statement
+	})
 }

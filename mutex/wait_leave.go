@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
-	"github.com/aaravsoft/leasehold/mutex/internal/limiter"
 	"github.com/aaravsoft/leasehold/mutex/internal/queue"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -54,19 +52,6 @@ func (l *waitList) refuseAll(err error) {
 	for caller := l.callers.First(); caller != nil; caller = l.callers.First() {
 		l.refuse(err, caller)
 	}
-}
-
-// cleanUp gives up an owner ID, and deletes any row that its requests may have written. Then it calls done with
-// Client.mu held.
-func (l *waitList) cleanUp(t *tenure.Tracker, within time.Duration, done func()) {
-	c := l.client
-	call := c.beginCleanup()
-	c.cleaner.GiveUp(t, c.releaseLimit(within))
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	done()
-	l.queue.advance()
-	c.endCall(call, limiter.Untimed) // not a latency sample, because the cleanup may have sent no statement
 }
 
 // latestReason returns the reason why the store has not granted the lock. asked is when the request in flight was sent,

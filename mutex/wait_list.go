@@ -11,11 +11,15 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// waitQueue is a [nameQueue] or a [setQueue]. Its methods are called with Client.mu held.
+// waitQueue is a [nameQueue] or a [setQueue]. Its methods are called with Client.mu held, except for attempted.
 type waitQueue interface {
 	// advance asks the rules what to do, and does it. It is called after every event.
 	advance()
 
+	// attempted gets the result of an attempt. If the name was granted, the first caller gets the guard. It does not block.
+	attempted(*attempt, tenure.Result)
+	// confirming reports that the store has granted an attempt, and why the replicas do not show that grant yet.
+	confirming(at *attempt, why error)
 	// why returns the reason why the callers have no lock yet.
 	why() error
 

@@ -1,7 +1,6 @@
 package mutex
 
 import (
-	"context"
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/client/tenure"
@@ -15,7 +14,7 @@ import (
 //
 // A call of Lock joins the queue and waits for its result. After each event, [nameQueue.advance] asks the rules what to
 // do next. The events are that a caller arrives or leaves, the store responds, the name is released, or the timer
-// fires. When the store grants the name, [nameQueue.finish] hands the guard to the first waiter. The queue has no
+// fires. When the store grants the name, [nameQueue.attempted] hands the guard to the first waiter. The queue has no
 // goroutine of its own.
 //
 // Client.mu guards all fields.
@@ -67,12 +66,11 @@ func (q *nameQueue) advance() {
 	switch step.Do {
 	case queue.Wait:
 	case queue.Ask:
-		q.ask(now, step)
+		q.startAttempt(now, step)
 	case queue.Cancel:
 		q.attempt.cancel()
 	case queue.CleanUp:
-		t, within := q.tracker, q.timing.trust()
-		c.tasks.start(func() { q.cleanUp(t, within, q.cleaned) })
+		c.startCleanup(q.tracker, c.releaseLimit(q.timing.trust()), q.cleaned)
 	case queue.Done:
 		delete(c.queues, q.name)
 	}
@@ -81,6 +79,7 @@ func (q *nameQueue) advance() {
 func (q *nameQueue) cleaned() {
 	q.tracker = nil
 	q.rules.Cleaned()
+	q.advance()
 }
 
 // why implements [waitQueue].
@@ -100,48 +99,28 @@ func (q *nameQueue) close() {
 	q.advance()
 }
 
-// ask starts one attempt on behalf of the waiting callers. It is called with Client.mu held.
-func (q *nameQueue) ask(now time.Time, step queue.Step) {
+// startAttempt requests the name once, on behalf of the waiting callers. It is called with Client.mu held.
+func (q *nameQueue) startAttempt(now time.Time, step queue.Step) {
 	c := q.client
 	if q.tracker == nil {
 		q.newOwner(step.Claim)
 	}
-	at := &attempt{client: c, tracker: q.tracker, timing: q.timing, began: now, waits: step.Waits, waited: step.Waited}
+	at := &attempt{client: c, queue: q, tracker: q.tracker, timing: q.timing, began: now, waits: step.Waits, waited: step.Waited}
 	if !step.HandedOff {
 		at.call = c.limiter.Send(at.began)
 	}
 	q.attempt, q.asked = at, at.began
-	c.tasks.add()
-	at.stop = at.tracker.Start(at.waits && c.nextWaiters, at.waited, func(res tenure.Result) {
-		if at.needsFollowUp(res) {
-			go q.followUp(at, res) // it blocks, and this goroutine may have the results of other names to deliver
-		} else {
-			q.finish(at, res)
-		}
-	})
+	at.start()
 }
 
-// followUp makes the further calls that an attempt needs, and then finishes it.
-func (q *nameQueue) followUp(at *attempt, res tenure.Result) {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	q.client.mu.Lock()
-	if at.stop = cancel; at.canceled {
-		cancel()
-	}
-	q.client.mu.Unlock()
-	q.finish(at, at.followUp(ctx, res, func(why error) {
-		q.last, q.asked = why, time.Time{} // the store has granted the name, so the previous holder is gone
-	}))
+// confirming implements [waitQueue].
+func (q *nameQueue) confirming(_ *attempt, why error) {
+	q.last, q.asked = why, time.Time{} // the store has granted the name, so the previous holder is gone
 }
 
-// finish reports the result of an attempt to the rules. If the name was granted, the first caller gets the guard. finish
-// does not block.
-func (q *nameQueue) finish(at *attempt, res tenure.Result) {
+// attempted implements [waitQueue].
+func (q *nameQueue) attempted(at *attempt, res tenure.Result) {
 	c := q.client
-	defer c.tasks.done()
-	res = at.review(res)
-
 	c.mu.Lock()
 	c.endRequest(&at.call, res)
 	now := time.Now()

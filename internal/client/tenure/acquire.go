@@ -48,29 +48,15 @@ func (t *Tracker) classify(lease store.Lease, sent clock.Instant, err error) Res
 	return res
 }
 
-// Acquire asks the store for the name, once. If waits is true, a refused claim competes for the next-waiter row, and waited
-// says how long its caller has been waiting. Whatever the result is, the owner ID may be used for further attempts until
-// [Tracker.Hold] accepts a grant.
+// StartAcquire asks the store for the name, once. It returns immediately, with a function that cancels the attempt. It calls
+// done with the result, on a goroutine that may have other calls to complete, so done must not block.
 //
-// If an earlier request is hung, and its grant would still be useful, Acquire waits for that request instead of sending
-// another one. So a slow server gets no additional work, and its late grant counts.
-func (t *Tracker) Acquire(ctx context.Context, waits bool, waited time.Duration) Result {
-	if r := t.pending(); r != nil {
-		return t.await(ctx, r)
-	}
-	claim := t.claim
-	claim.Waits, claim.Waited = waits, waited
-	return t.send(ctx, t.limit, claim)
-}
-
-// AcquireWithin sends one Acquire with its own timeout. The claim does not wait in line.
-func (t *Tracker) AcquireWithin(ctx context.Context, timeout time.Duration) Result {
-	return t.send(ctx, timeout, t.claim)
-}
-
-// Start is like [Tracker.Acquire], but returns at once, with a function that cancels the attempt. It calls done with the
-// result, on a goroutine that may have other calls to complete, so done must not block.
-func (t *Tracker) Start(waits bool, waited time.Duration, done func(Result)) (cancel func()) {
+// If waits is true, a refused claim competes for the next-waiter row, and waited says how long its caller has been waiting.
+// Whatever the result is, the owner ID may be used for further attempts until [Tracker.Hold] accepts a grant.
+//
+// If an earlier request is hung, and its grant would still be useful, StartAcquire reports the result of that request instead
+// of sending another one. So a slow server gets no additional work, and its late grant counts.
+func (t *Tracker) StartAcquire(waits bool, waited time.Duration, done func(Result)) (cancel func()) {
 	if r := t.pending(); r != nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		go func() {
@@ -86,6 +72,21 @@ func (t *Tracker) Start(waits bool, waited time.Duration, done func(Result)) (ca
 	return t.calls.StartAcquire(t.limit, claim, r).Cancel
 }
 
+// Acquire is the blocking form of [Tracker.StartAcquire].
+func (t *Tracker) Acquire(ctx context.Context, waits bool, waited time.Duration) Result {
+	if r := t.pending(); r != nil {
+		return t.await(ctx, r)
+	}
+	claim := t.claim
+	claim.Waits, claim.Waited = waits, waited
+	return t.send(ctx, t.limit, claim)
+}
+
+// AcquireWithin sends one Acquire with its own timeout. The claim does not wait in line.
+func (t *Tracker) AcquireWithin(ctx context.Context, timeout time.Duration) Result {
+	return t.send(ctx, timeout, t.claim)
+}
+
 // send sends one Acquire, and waits for its result.
 func (t *Tracker) send(ctx context.Context, timeout time.Duration, claim store.Claim) Result {
 	r := t.newRequest(claim.Waits)
@@ -97,7 +98,7 @@ type request struct {
 	tracker *Tracker
 	waits   bool
 	sent    clock.Instant
-	done    func(Result) // nil unless Start has sent it
+	done    func(Result) // nil unless StartAcquire has sent it
 	late    chan *Result // see mailbox
 }
 
