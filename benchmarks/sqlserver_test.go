@@ -77,9 +77,9 @@ func (r *share) pool(ctx context.Context) error {
 	return bareCall(ctx, r.db, "SELECT", 8, name, owner)
 }
 
-// BenchmarkShare measures an acquisition and a release at three levels. The differences between the levels show the
+// BenchmarkLayers measures an acquisition and a release at three levels. The differences between the levels show the
 // overhead of the store and of the lock, with "pool" as the baseline.
-func BenchmarkShare(b *testing.B) {
+func BenchmarkLayers(b *testing.B) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour) // real calls have a timeout too
 	defer cancel()
 	r := newShare(b)

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/client/replicas"
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
 	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
@@ -16,7 +16,7 @@ import (
 
 // confirm waits until every replica shows the expiry that a request has written (the survive-failover rule). For a
 // renewal, left is what remained of the trust window when the request was sent. For a grant, it is zero.
-func (l *Lease) confirm(ctx context.Context, t *tenure.Tracker, sent clock.Instant, expires time.Time, left time.Duration) error {
+func (l *Lease) confirm(ctx context.Context, t *ownership.Tracker, sent clock.Instant, expires time.Time, left time.Duration) error {
 	if l.replicas == nil {
 		return nil
 	}
@@ -30,7 +30,7 @@ func (l *Lease) confirm(ctx context.Context, t *tenure.Tracker, sent clock.Insta
 
 // releaseUnconfirmed deletes the row of a grant that the replicas have not confirmed, and returns the error for
 // TryAcquire. It does so even if ctx is canceled, because a deadline is the usual way to limit the wait for the replicas.
-func releaseUnconfirmed(ctx context.Context, t *tenure.Tracker, why error) error {
+func releaseUnconfirmed(ctx context.Context, t *ownership.Tracker, why error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limits.MinRelease)
 	defer cancel()
 	if _, err := t.TryRelease(ctx); err == nil || errors.Is(err, store.ErrLost) {

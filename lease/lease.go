@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/aaravsoft/leasehold/guard"
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/client/replicas"
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
 	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
@@ -34,10 +34,10 @@ type Lease struct {
 	turn     *semaphore.Weighted // held while a Try method is running
 	guard    *guard.Control      // the guard from the last KeepAlive, or nil; protected by turn
 
-	mu      sync.Mutex      // protects the fields below; never held during a call to the store
-	tracker *tenure.Tracker // the current owner ID, and what it may have written
-	held    bool            // the lease was granted, and the caller has not been told of a loss
-	loss    error           // why the lease was lost; nil if it was not
+	mu      sync.Mutex         // protects the fields below; never held during a call to the store
+	tracker *ownership.Tracker // the current owner ID, and what it may have written
+	held    bool               // the lease was granted, and the caller has not been told of a loss
+	loss    error              // why the lease was lost; nil if it was not
 	trust   clock.Trust
 	grant   store.Lease // the most recent grant
 	expires time.Time
@@ -106,12 +106,12 @@ func newLease(clk *clock.Clock, st store.Store, name, owner string, ttl time.Dur
 }
 
 // newTracker returns the state of a new owner ID.
-func (l *Lease) newTracker() *tenure.Tracker {
+func (l *Lease) newTracker() *ownership.Tracker {
 	claim := l.claim
 	if !l.exact {
 		claim.Owner = store.NewOwner(l.claim.Owner)
 	}
-	t := tenure.New(l.calls, l.clock, claim, l.timeout())
+	t := ownership.New(l.calls, l.clock, claim, l.timeout())
 	if !l.exact { // With an exact owner, a late grant's row looks the same as that of a later hold.
 		t.Late = func() { _ = t.CleanUp(context.Background(), l.timeout()) } // If this fails, the row expires.
 	}

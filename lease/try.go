@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/client/progress"
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
 	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -50,12 +50,12 @@ func (l *Lease) tryAcquire(ctx context.Context) error {
 }
 
 // acquire sends one Acquire, and starts the trust window if it is granted and confirmed in time.
-func (l *Lease) acquire(ctx context.Context, t *tenure.Tracker) error {
+func (l *Lease) acquire(ctx context.Context, t *ownership.Tracker) error {
 	a := t.Acquire(ctx, false, 0)
 	if errors.Is(a.Err, store.ErrHeld) {
 		t.GiveUp() // If an earlier request with this owner ID is granted late, its row is now deleted.
 	}
-	if a.Kind != tenure.Granted {
+	if a.Kind != ownership.Granted {
 		return a.Err
 	}
 	if err := l.confirm(ctx, t, a.Sent, a.Lease.Expires, 0); err != nil {
@@ -96,7 +96,7 @@ func (l *Lease) tryRenew(ctx context.Context) error {
 	return l.renew(ctx, t)
 }
 
-func (l *Lease) renew(ctx context.Context, t *tenure.Tracker) error {
+func (l *Lease) renew(ctx context.Context, t *ownership.Tracker) error {
 	sent := l.clock.Now() // The trust window starts before the request is sent.
 	left := l.Remaining()
 	if left == 0 {
@@ -124,7 +124,7 @@ func soleResult(results []store.Result, err error) (store.Lease, error) {
 }
 
 // renewed applies the outcome of a renewal, and returns its error.
-func (l *Lease) renewed(t *tenure.Tracker, sent clock.Instant, row store.Lease, err error) error {
+func (l *Lease) renewed(t *ownership.Tracker, sent clock.Instant, row store.Lease, err error) error {
 	now := l.clock.Now()
 	l.noticeExpiry(now) // A success must not revive a lease whose trust window has already ended.
 	l.mu.Lock()

@@ -11,8 +11,8 @@ import (
 	"github.com/aaravsoft/leasehold/heartbeat"
 	"github.com/aaravsoft/leasehold/internal/client/jobs"
 	"github.com/aaravsoft/leasehold/internal/client/link"
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/client/replicas"
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
 	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
@@ -34,7 +34,7 @@ type Client struct {
 	calls       *call.Calls
 	probes      *call.Calls // used by Health, so that neither the breaker nor hung calls can block it
 	renewer     *heartbeat.Renewer
-	cleaner     *tenure.Cleaner
+	cleaner     *ownership.Cleaner
 	nextWaiters bool               // whether the store keeps next-waiter rows
 	handsOff    bool               // whether the store supports handoffs
 	finishes    bool               // whether the store supports minimum holds
@@ -98,7 +98,7 @@ func newClient(st store.Store, cfg Config, read func() clock.Instant) (*Client, 
 	c.limiter.Fixed = cfg.MaxInFlight
 	open, cancel := context.WithCancel(context.Background())
 	c.open, c.closing = open, open.Done()
-	c.cancelOpen, c.cleaner = cancel, tenure.NewCleaner(open, func(repair func()) {
+	c.cancelOpen, c.cleaner = cancel, ownership.NewCleaner(open, func(repair func()) {
 		if !c.finished.Load() {
 			c.tasks.start(repair)
 		}

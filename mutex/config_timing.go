@@ -20,8 +20,8 @@ type timing struct {
 // trust returns the length of the trust window: how long a lock is trusted after a successful request was sent.
 func (t timing) trust() time.Duration { return t.ttl - t.margin }
 
-// attempt returns the timeout for one call to the store. Three attempts fit into the trust window.
-func (t timing) attempt() time.Duration { return limits.Call(t.trust()) }
+// callTimeout returns the timeout for one call to the store. Three attempts fit into the trust window.
+func (t timing) callTimeout() time.Duration { return limits.Call(t.trust()) }
 
 // maxConfirm returns the upper limit for confirm.
 func (t timing) maxConfirm() time.Duration { return replicas.MaxWait(t.trust(), t.renew) }

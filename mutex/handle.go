@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/client/progress"
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/protocol/handle"
 	"github.com/aaravsoft/leasehold/store"
@@ -26,7 +26,7 @@ import (
 // return [ErrInvalid] for a damaged one without using the database.
 //
 // A call with a handle needs several requests. So that it works on a slow database, up to five seconds that it spends on
-// requests with a response do not count against its time limit, and its last attempt may take another second. Use a
+// requests with a response do not count against its timeout, and its last attempt may take another second. Use a
 // context for an exact limit.
 //
 // Treat a handle like a session cookie. It contains no connection string or password, and it cannot be computed from the
@@ -188,7 +188,7 @@ func handleLoss(h handle.Handle, row store.Lease) error {
 // its next owner.
 func retryIfLost(err error) error {
 	if errors.Is(err, ErrLost) {
-		return tenure.ErrRowChanged
+		return ownership.ErrRowChanged
 	}
 	return err
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/protocol/handle"
@@ -65,10 +65,10 @@ type adoption struct {
 	announced bool // the Waiting event was emitted
 	polling   bool // the last attempt has found a live borrower
 
-	sent      bool              // a takeover was sent
-	firstSent clock.Instant     // when the first one was
-	takeovers []*tenure.Tracker // those that need a cleanup if the call fails
-	mayOwn    bool              // one of them has succeeded, or has an unknown outcome
+	sent      bool                 // a takeover was sent
+	firstSent clock.Instant        // when the first one was
+	takeovers []*ownership.Tracker // those that need a cleanup if the call fails
+	mayOwn    bool                 // one of them has succeeded, or has an unknown outcome
 }
 
 var errOptionOfLock = fmt.Errorf("%w option: WithMinHold, WithHistory and WithJoin cannot be used with a handle", ErrInvalid)
@@ -194,18 +194,18 @@ func (a *adoption) availableRow(ctx context.Context, first bool) (store.Lease, e
 		}
 	}
 	if a.client.cleaner.Clear(ctx, row.Owner, maxGrace) { // An earlier call of this client had failed to give the row back.
-		return row, tenure.ErrRowChanged
+		return row, ownership.ErrRowChanged
 	}
 	return row, &HeldError{Lease: row}
 }
 
 // wrote reports whether one of the attempts has written the row, and the row is still live.
 func (a *adoption) wrote(row store.Lease) bool {
-	return row.Left > 0 && slices.ContainsFunc(a.takeovers, func(t *tenure.Tracker) bool { return t.Claim().Owner == row.Owner })
+	return row.Left > 0 && slices.ContainsFunc(a.takeovers, func(t *ownership.Tracker) bool { return t.Claim().Owner == row.Owner })
 }
 
 // newTakeover returns a new owner ID for the row.
-func (a *adoption) newTakeover(row store.Lease) *tenure.Tracker {
+func (a *adoption) newTakeover(row store.Lease) *ownership.Tracker {
 	h, instance, metadata := a.handle, a.client.cfg.Instance, cmp.Or(a.options.metadata, row.Metadata)
 	if !a.borrows {
 		return a.newTracker(store.Claim{Name: h.Name, Owner: store.NewOwner(instance), TTL: a.timing.ttl, Metadata: metadata})

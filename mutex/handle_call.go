@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/client/replicas"
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
 	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/protocol/handle"
@@ -46,7 +46,7 @@ func (k *handleCall) send(request func(timeout time.Duration) (store.Lease, erro
 	if !k.timedOut {
 		left /= 3
 	}
-	row, err := request(min(max(left, maxGrace), k.client.briefAfterClose(k.timing.attempt())))
+	row, err := request(min(max(left, maxGrace), k.client.briefAfterClose(k.timing.callTimeout())))
 	if k.timedOut = k.timedOut || errors.Is(err, store.ErrLimit); !errors.Is(err, ErrUnavailable) {
 		took := min(time.Since(began), handleLimit-k.extended)
 		k.deadline, k.extended = k.deadline.Add(took), k.extended+took
@@ -91,7 +91,7 @@ func (k *handleCall) findRow(ctx context.Context, first bool, harmless func(stor
 	case err != nil, !k.handle.Owns(proven), k.handle.IsIdle(proven), k.handle.InUse(proven):
 		return proven, err
 	case proven.Owner != row.Owner || !proven.Expires.Equal(row.Expires):
-		return store.Lease{}, tenure.ErrRowChanged
+		return store.Lease{}, ownership.ErrRowChanged
 	}
 	// The caller will conclude from the time left that a lease has expired. A store may read its clock long after the row,
 	// and miss the renewals in between. So use the clock of the first response: the second one proves that no renewal had
@@ -138,27 +138,27 @@ func (k *handleCall) renew(ctx context.Context, owner string) (store.Lease, erro
 //
 // The handoff has no condition on a borrower's expiry, which the caller has to prove first. Custom stores would ignore
 // a new field of Claim, and would take the lock from a live borrower.
-func (k *handleCall) takeOver(ctx context.Context, t *tenure.Tracker, predecessor string) (res tenure.Result) {
+func (k *handleCall) takeOver(ctx context.Context, t *ownership.Tracker, predecessor string) (res ownership.Result) {
 	_, _ = k.send(func(timeout time.Duration) (store.Lease, error) {
 		res = t.TakeOver(ctx, timeout, predecessor)
 		return res.Lease, res.Err
 	})
 	if errors.Is(res.Err, ErrHeld) {
-		res.Err = tenure.ErrRowChanged
+		res.Err = ownership.ErrRowChanged
 	}
 	return res
 }
 
-func (k *handleCall) newTracker(claim store.Claim) *tenure.Tracker {
-	t := tenure.New(k.client.calls, k.client.clk, claim, k.timing.attempt())
+func (k *handleCall) newTracker(claim store.Claim) *ownership.Tracker {
+	t := ownership.New(k.client.calls, k.client.clk, claim, k.timing.callTimeout())
 	t.Late = func() { k.cleanUp(t) }
 	return t
 }
 
 // cleanUp gives up an owner ID in the background, as after a failed Lock. Close waits for it.
-func (k *handleCall) cleanUp(t *tenure.Tracker) {
+func (k *handleCall) cleanUp(t *ownership.Tracker) {
 	c := k.client
-	c.tasks.start(func() { c.cleaner.GiveUp(t, c.releaseLimit(k.timing.attempt())) })
+	c.tasks.start(func() { c.cleaner.GiveUp(t, c.releaseLimit(k.timing.callTimeout())) })
 }
 
 // awaitReplicas waits, for at most limit, until every replica shows the owner of a row until at least its expiry.
@@ -170,7 +170,7 @@ func (k *handleCall) awaitReplicas(ctx context.Context, row store.Lease, limit t
 	k.deadline, k.forReplicas = k.deadline.Add(k.forReplicas), 0
 	limit = min(limit, max(time.Until(k.deadline), maxGrace))
 	row.Left = 0 // For a Confirmer, this marks a check that must not delay the checks of held locks.
-	return c.replicas.Await(ctx, replicas.Grant{Lease: row, Sent: c.clk.Now(), Limit: limit, Check: k.timing.attempt()}, func(error) {})
+	return c.replicas.Await(ctx, replicas.Grant{Lease: row, Sent: c.clk.Now(), Limit: limit, Check: k.timing.callTimeout()}, func(error) {})
 }
 
 // timeLeft returns for how much longer an error is worth retrying.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/guard"
 	"github.com/aaravsoft/leasehold/internal/client/link"
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/protocol/handle"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -98,7 +98,7 @@ func (h *heldLock) handOffToHandle(request *detachment, within time.Duration) er
 	err := retry(ctx, nil, k.timeLeft, func(bool) (err error) {
 		res := k.takeOver(ctx, next, own.Owner)
 		mayHaveHandedOff = mayHaveHandedOff || res.Err == nil || errors.Is(res.Err, ErrUnclear)
-		if row = res.Lease; res.Kind != tenure.Refused && !tenure.RowMayExplain(res.Err) {
+		if row = res.Lease; res.Kind != ownership.Refused && !ownership.RowMayExplain(res.Err) {
 			return res.Err
 		}
 		// All attempts have the same owner ID, so this renewal succeeds if any of them was applied.

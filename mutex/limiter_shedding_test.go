@@ -377,7 +377,7 @@ func TestLimiterCountsOnlyRequests(t *testing.T) {
 		mustLock(t, c, "free")
 		require.Equal(t, time.Second, r.at())
 	})
-	bubble(t, "requests that hang do not close the gate, and Close ends the waits at it", func(t *testing.T) {
+	bubble(t, "requests that hang do not block the limiter, and Close ends the waits in it", func(t *testing.T) {
 		r := newRig(t)
 		c := r.client(Config{})
 		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Times: 2 * store.MaxBatch, Delay: 5 * time.Second})

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/mutex/internal/limiter"
 	"github.com/aaravsoft/leasehold/mutex/internal/queue"
@@ -18,8 +18,8 @@ import (
 type setQueue struct {
 	waitList
 	rules    *queue.Set
-	trackers map[*queue.Bid]*tenure.Tracker // the owner ID of each bid, until it is granted or cleaned up
-	newest   *heldLock                      // the lock that was granted last, while it is held
+	trackers map[*queue.Bid]*ownership.Tracker // the owner ID of each bid, until it is granted or cleaned up
+	newest   *heldLock                         // the lock that was granted last, while it is held
 
 	attempts     map[*queue.Bid]*attempt // the attempts in flight that have not been canceled
 	cancelSurvey context.CancelFunc      // cancels the latest bulk read; nil before the first one
@@ -36,7 +36,7 @@ func (s *Set) enqueue(w *waiter) (*waitList, error) {
 	}
 	q := c.sets[s.line]
 	if q == nil {
-		q = &setQueue{waitList: waitList{set: s}, rules: queue.NewSet(s.names, c.nextWaiters, &s.turns, nil), trackers: map[*queue.Bid]*tenure.Tracker{}}
+		q = &setQueue{waitList: waitList{set: s}, rules: queue.NewSet(s.names, c.nextWaiters, &s.turns, nil), trackers: map[*queue.Bid]*ownership.Tracker{}}
 		q.attempts = map[*queue.Bid]*attempt{}
 		q.init(c, s.label, q, &q.rules.Callers)
 		c.sets[s.line] = q
@@ -126,7 +126,7 @@ func (q *setQueue) survey(ctx context.Context, r limiter.Call) {
 	c, found, timing := q.client, store.Survey{Free: q.set.names}, q.client.cfg.timing(q.client.cfg.TTL)
 	var err error
 	if c.surveyor != nil {
-		found, err = c.calls.Survey(ctx, max(timing.attempt(), minSurveyLimit), guardedSurveyor{c.surveyor, c.breaker}, q.set.names)
+		found, err = c.calls.Survey(ctx, max(timing.callTimeout(), minSurveyLimit), guardedSurveyor{c.surveyor, c.breaker}, q.set.names)
 	}
 	if err != nil && ctx.Err() == nil {
 		c.events.emit(evRefused, Event{Name: q.name, Err: err})
@@ -143,9 +143,9 @@ func (q *setQueue) survey(ctx context.Context, r limiter.Call) {
 		}
 	} else {
 		q.rules.SurveyFailed(time.Now(), call.RetryAfter(err))
-		if kind := q.note(tenure.Result{Kind: kindOf(err, tenure.Failed), Err: err}, timing, ctx.Err() != nil); kind == tenure.Fatal {
+		if kind := q.note(ownership.Result{Kind: kindOf(err, ownership.Failed), Err: err}, timing, ctx.Err() != nil); kind == ownership.Fatal {
 			q.refuseAll(err)
-		} else if kind == tenure.Postponed {
+		} else if kind == ownership.Postponed {
 			q.rules.Postponed(time.Now(), call.RetryAfter(err))
 		}
 	}
@@ -156,7 +156,7 @@ func (q *setQueue) survey(ctx context.Context, r limiter.Call) {
 	case err == nil:
 		c.endCall(r, limiter.Refused)
 	default:
-		c.endRequest(&r, tenure.Result{Kind: tenure.Failed, Err: err})
+		c.endRequest(&r, ownership.Result{Kind: ownership.Failed, Err: err})
 	}
 }
 
@@ -206,7 +206,7 @@ func (q *setQueue) confirming(at *attempt, why error) {
 }
 
 // attempted implements [waitQueue].
-func (q *setQueue) attempted(at *attempt, res tenure.Result) {
+func (q *setQueue) attempted(at *attempt, res ownership.Result) {
 	c, b := q.client, at.bid
 	c.mu.Lock()
 	w := q.report(at, res)
@@ -229,27 +229,27 @@ func (q *setQueue) attempted(at *attempt, res tenure.Result) {
 }
 
 // report passes the result of an attempt to the rules. It returns the waiter who gets the grant, or nil.
-func (q *setQueue) report(at *attempt, res tenure.Result) (w *waiter) {
+func (q *setQueue) report(at *attempt, res ownership.Result) (w *waiter) {
 	now, b := time.Now(), at.bid
 	q.asked = time.Time{}
 	switch q.note(res, at.timing, at.canceled) {
-	case tenure.Granted:
+	case ownership.Granted:
 		if w = q.winner(q.rules.Granted(now, b), res.Lease); w != nil {
 			delete(q.trackers, b)
 		}
-	case tenure.Unusable:
+	case ownership.Unusable:
 		q.rules.Unusable(now, b)
-	case tenure.Refused:
+	case ownership.Refused:
 		q.refuseNested()
 		q.rules.Notified = q.client.listener.active
 		q.rules.Refused(now, b, res.Held)
 		if res.Held.Next && !b.SetLine || queue.FarBack(res.Held) { // stores report no releases for the line of a set
 			q.listenAfter(res.Held)
 		}
-	case tenure.Postponed:
+	case ownership.Postponed:
 		q.rules.Failed(now, b, call.RetryAfter(res.Err))
 		q.rules.Postponed(now, call.RetryAfter(res.Err))
-	case tenure.Failed:
+	case ownership.Failed:
 		switch failed, ok := errors.AsType[*UnavailableError](res.Err); {
 		case at.canceled:
 			q.rules.Canceled(now, b)
@@ -258,7 +258,7 @@ func (q *setQueue) report(at *attempt, res tenure.Result) (w *waiter) {
 		default:
 			q.rules.Failed(now, b, call.RetryAfter(res.Err))
 		}
-	case tenure.Fatal:
+	case ownership.Fatal:
 		q.refuse(res.Err, q.rules.FailedForGood(b)...)
 	}
 	return w

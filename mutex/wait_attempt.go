@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/client/replicas"
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
 	"github.com/aaravsoft/leasehold/mutex/internal/limiter"
 	"github.com/aaravsoft/leasehold/mutex/internal/queue"
 	"github.com/aaravsoft/leasehold/store"
@@ -24,7 +24,7 @@ type attempt struct {
 	client  *Client
 	queue   waitQueue
 	bid     *queue.Bid // nil unless the queue is that of a set
-	tracker *tenure.Tracker
+	tracker *ownership.Tracker
 	timing  timing
 	began   time.Time
 	waits   bool          // if the Acquire is refused, it also tries to become the next waiter
@@ -50,9 +50,9 @@ func (at *attempt) cancel() {
 
 // responded gets the result of the Acquire. It must not block, because its goroutine may have the results of other names to
 // deliver.
-func (at *attempt) responded(res tenure.Result) {
+func (at *attempt) responded(res ownership.Result) {
 	c := at.client
-	if res.Held != nil && c.cleaner.Has(res.Held.Lease.Owner) || res.Kind == tenure.Granted && c.replicas != nil {
+	if res.Held != nil && c.cleaner.Has(res.Held.Lease.Owner) || res.Kind == ownership.Granted && c.replicas != nil {
 		go at.followUp(res)
 	} else {
 		at.finish(res)
@@ -61,7 +61,7 @@ func (at *attempt) responded(res tenure.Result) {
 
 // followUp makes the calls that some results need. If the Acquire was refused because of a row that this client failed to
 // delete earlier, followUp deletes that row and retries. After a grant, it waits until the replicas show the row.
-func (at *attempt) followUp(res tenure.Result) {
+func (at *attempt) followUp(res ownership.Result) {
 	c := at.client
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -71,17 +71,17 @@ func (at *attempt) followUp(res tenure.Result) {
 	}
 	c.mu.Unlock()
 
-	for res.Held != nil && c.cleaner.Clear(ctx, res.Held.Lease.Owner, at.timing.attempt()) {
+	for res.Held != nil && c.cleaner.Clear(ctx, res.Held.Lease.Owner, at.timing.callTimeout()) {
 		res = at.tracker.Acquire(ctx, at.waits && c.nextWaiters, at.waited)
 	}
-	if res.Kind == tenure.Granted && c.replicas != nil {
+	if res.Kind == ownership.Granted && c.replicas != nil {
 		res = at.awaitReplicas(ctx, res)
 	}
 	at.finish(res)
 }
 
 // awaitReplicas makes a grant unusable unless all replicas show it in time.
-func (at *attempt) awaitReplicas(ctx context.Context, res tenure.Result) tenure.Result {
+func (at *attempt) awaitReplicas(ctx context.Context, res ownership.Result) ownership.Result {
 	c := at.client
 	// The wait for the replicas puts no load on the store, and fewer requests would not shorten it. So it does not count
 	// against the concurrency limit.
@@ -93,14 +93,14 @@ func (at *attempt) awaitReplicas(ctx context.Context, res tenure.Result) tenure.
 	claim, granted := at.tracker.Claim(), time.Now()
 	res.Err = c.replicas.Await(ctx, replicas.Grant{
 		Lease: store.Lease{Name: claim.Name, Owner: claim.Owner, Expires: res.Lease.Expires},
-		Sent:  res.Sent, Limit: at.timing.confirm, Check: at.timing.attempt(),
+		Sent:  res.Sent, Limit: at.timing.confirm, Check: at.timing.callTimeout(),
 	}, func(why error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		at.queue.confirming(at, why)
 	})
 	if res.Err != nil {
-		res.Kind = tenure.Unusable
+		res.Kind = ownership.Unusable
 		return res
 	}
 	c.mu.Lock()
@@ -110,7 +110,7 @@ func (at *attempt) awaitReplicas(ctx context.Context, res tenure.Result) tenure.
 }
 
 // finish reports a failure to the hooks, and gives the final result to the queue: see [nameQueue.attempted].
-func (at *attempt) finish(res tenure.Result) {
+func (at *attempt) finish(res ownership.Result) {
 	c := at.client
 	defer c.tasks.done()
 	if res = c.rejectSlowGrant(res, at.timing); res.Err != nil {
@@ -126,10 +126,10 @@ func (at *attempt) finish(res tenure.Result) {
 const roundTrips = 4
 
 // rejectSlowGrant makes a grant unusable if its trust window would end before its first renewal.
-func (c *Client) rejectSlowGrant(res tenure.Result, t timing) tenure.Result {
+func (c *Client) rejectSlowGrant(res ownership.Result, t timing) ownership.Result {
 	took := c.clk.Now().Since(res.Sent)
-	if res.Kind == tenure.Granted && t.trust()-took < t.renew {
-		res.Kind, res.Err = tenure.Unusable, &store.UnavailableError{Op: "acquire", Err: fmt.Errorf(
+	if res.Kind == ownership.Granted && t.trust()-took < t.renew {
+		res.Kind, res.Err = ownership.Unusable, &store.UnavailableError{Op: "acquire", Err: fmt.Errorf(
 			"the grant took %v, too long for a TTL of %v; with a store this slow use at least %v",
 			took.Round(time.Millisecond), t.ttl, (roundTrips * took).Round(time.Millisecond))}
 	}
@@ -137,29 +137,29 @@ func (c *Client) rejectSlowGrant(res tenure.Result, t timing) tenure.Result {
 }
 
 // kindOf returns the kind of a result with this error, or usual if the error does not decide it.
-func kindOf(err error, usual tenure.Kind) tenure.Kind {
+func kindOf(err error, usual ownership.Kind) ownership.Kind {
 	switch {
 	case errors.Is(err, ErrMisconfigured), errors.Is(err, ErrInvalid): // a replica can be misconfigured too
-		return tenure.Fatal
+		return ownership.Fatal
 	case errors.Is(err, breaker.ErrOpen):
-		return tenure.Postponed
+		return ownership.Postponed
 	}
 	return usual
 }
 
 // newTracker creates a new owner ID for a name. line is the name of the waiting line if the name belongs to a large set.
-func (c *Client) newTracker(name, line string, what queue.Claim, timing timing) *tenure.Tracker {
+func (c *Client) newTracker(name, line string, what queue.Claim, timing timing) *ownership.Tracker {
 	claim := store.Claim{Name: name, Line: line, Owner: store.NewOwner(c.cfg.Instance), TTL: max(timing.ttl, what.MinHold), Metadata: what.Metadata}
-	t := tenure.New(c.calls, c.clk, claim, timing.attempt())
+	t := ownership.New(c.calls, c.clk, claim, timing.callTimeout())
 	t.UsefulFor = timing.trust() - timing.renew
-	within := timing.attempt()
+	within := timing.callTimeout()
 	t.Late = func() { c.startCleanup(t, within, func() {}) }
 	return t
 }
 
 // startCleanup gives up an owner ID, and deletes in the background any row that its requests may have written. Then it
 // calls done with Client.mu held.
-func (c *Client) startCleanup(t *tenure.Tracker, within time.Duration, done func()) {
+func (c *Client) startCleanup(t *ownership.Tracker, within time.Duration, done func()) {
 	c.tasks.start(func() {
 		c.mu.Lock()
 		call := c.limiter.SendCleanup(time.Now())

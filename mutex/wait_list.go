@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/mutex/internal/queue"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -17,7 +17,7 @@ type waitQueue interface {
 	advance()
 
 	// attempted gets the result of an attempt. If the name was granted, the first caller gets the guard. It does not block.
-	attempted(*attempt, tenure.Result)
+	attempted(*attempt, ownership.Result)
 	// confirming reports that the store has granted an attempt, and why the replicas do not show that grant yet.
 	confirming(at *attempt, why error)
 	// why returns the reason why the callers have no lock yet.
@@ -122,18 +122,18 @@ func (l *waitList) announce() {
 
 // note records the result of a request, and returns what it means for the rules. canceled says whether the client itself has
 // canceled the request. In that case a failure says nothing about the store.
-func (l *waitList) note(res tenure.Result, timing timing, canceled bool) tenure.Kind {
-	if res.Kind == tenure.Failed && canceled {
+func (l *waitList) note(res ownership.Result, timing timing, canceled bool) ownership.Kind {
+	if res.Kind == ownership.Failed && canceled {
 		return res.Kind
 	}
 	l.client.watchStore(l.name, res)
 	if l.waitsForRepair(res) {
-		res.Kind = tenure.Failed
+		res.Kind = ownership.Failed
 	}
 	switch {
-	case res.Kind == tenure.Failed:
+	case res.Kind == ownership.Failed:
 		l.last = timing.explain(res.Err)
-	case res.Kind == tenure.Postponed && errors.Is(l.last, ErrUnavailable): // the store's own error says more than the breaker's
+	case res.Kind == ownership.Postponed && errors.Is(l.last, ErrUnavailable): // the store's own error says more than the breaker's
 	case res.Err != nil:
 		l.last = res.Err
 	}

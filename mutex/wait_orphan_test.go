@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 )
 
@@ -151,7 +151,7 @@ func TestOrphansOfReleasesAndLosses(t *testing.T) {
 		g := mustLock(t, c, "job")
 		clk.move(time.Minute, 0) // lost because of the clocks, while the row is still valid
 		c.mu.Lock()
-		var ids []*tenure.Tracker
+		var ids []*ownership.Tracker
 		for _, h := range c.held {
 			ids = append(ids, h.tracker)
 		}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 )
 
@@ -38,16 +38,16 @@ func isBusy(err error) bool {
 
 // watchStore records the result of an Acquire. If locks cannot be acquired, it tells the log and the tracer why,
 // because callers that keep waiting do not see the error. The caller must hold Client.mu.
-func (c *Client) watchStore(name string, a tenure.Result) {
+func (c *Client) watchStore(name string, a ownership.Result) {
 	s, log := &c.watch, c.cfg.Logger
 	var warn bool
 	switch {
-	case a.Kind == tenure.Granted, a.Kind == tenure.Refused:
+	case a.Kind == ownership.Granted, a.Kind == ownership.Refused:
 		if s.told {
 			c.events.call(func() { log.Info("leasehold: locks can be taken again") })
 		}
 		*s = storeWatch{worked: true, warned: s.warned}
-	case a.Kind == tenure.Postponed, errors.Is(a.Err, ErrInvalid): // these say nothing about the health of the store
+	case a.Kind == ownership.Postponed, errors.Is(a.Err, ErrInvalid): // these say nothing about the health of the store
 	case isBusy(a.Err):
 		s.busy = cmp.Or(s.busy, time.Now())
 		warn = time.Since(s.busy) >= maxBusy
@@ -69,10 +69,10 @@ func (c *Client) watchStore(name string, a tenure.Result) {
 //
 // A misconfigured replica is never waited for. Each attempt would briefly acquire the name on the primary, and so keep
 // it from clients that are configured correctly.
-func (l *waitList) waitsForRepair(a tenure.Result) bool {
+func (l *waitList) waitsForRepair(a ownership.Result) bool {
 	s := &l.client.watch
 	if !s.worked || !errors.Is(a.Err, ErrMisconfigured) || errors.Is(a.Err, ErrNotConfirmed) {
-		if a.Kind == tenure.Granted || a.Kind == tenure.Refused {
+		if a.Kind == ownership.Granted || a.Kind == ownership.Refused {
 			l.misconfigured = time.Time{}
 		}
 		return false

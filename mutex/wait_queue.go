@@ -3,7 +3,7 @@ package mutex
 import (
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/mutex/internal/queue"
 )
@@ -25,10 +25,10 @@ type nameQueue struct {
 
 	scheduled []*waiter // the scheduled writers among the waiters; see lookout
 
-	tracker *tenure.Tracker // tracks the owner ID of the queue's current requests; may be nil
-	timing  timing          // the durations for the tracker's claim
-	attempt *attempt        // in progress, or nil
-	asked   time.Time       // when the request in flight was sent; zero if there is none
+	tracker *ownership.Tracker // tracks the owner ID of the queue's current requests; may be nil
+	timing  timing             // the durations for the tracker's claim
+	attempt *attempt           // in progress, or nil
+	asked   time.Time          // when the request in flight was sent; zero if there is none
 }
 
 // enqueue puts a caller in the queue of a name.
@@ -87,7 +87,7 @@ func (q *nameQueue) why() error {
 	if q.holder != nil {
 		return q.holder.refusal()
 	}
-	return q.latestReason(q.asked, min(maxGrace, q.timing.attempt()))
+	return q.latestReason(q.asked, min(maxGrace, q.timing.callTimeout()))
 }
 
 // close ends the waits of all callers. It is called with Client.mu held.
@@ -119,14 +119,14 @@ func (q *nameQueue) confirming(_ *attempt, why error) {
 }
 
 // attempted implements [waitQueue].
-func (q *nameQueue) attempted(at *attempt, res tenure.Result) {
+func (q *nameQueue) attempted(at *attempt, res ownership.Result) {
 	c := q.client
 	c.mu.Lock()
 	c.endRequest(&at.call, res)
 	now := time.Now()
 	q.asked, q.attempt = time.Time{}, nil
 	switch q.note(res, at.timing, at.canceled) {
-	case tenure.Granted:
+	case ownership.Granted:
 		if w := q.winner(q.rules.Granted(now), res.Lease); w != nil {
 			q.tracker = nil
 			c.mu.Unlock()
@@ -136,20 +136,20 @@ func (q *nameQueue) attempted(at *attempt, res tenure.Result) {
 			})
 			return
 		}
-	case tenure.Unusable:
+	case ownership.Unusable:
 		q.rules.Unusable(now)
-	case tenure.Refused:
+	case ownership.Refused:
 		q.refuseNested()
 		q.rules.Notified = c.listener.active
 		q.rules.Refused(now, at.began, res.Held)
 		if at.waits {
 			q.listenAfter(res.Held)
 		}
-	case tenure.Postponed:
+	case ownership.Postponed:
 		q.rules.Postponed(now, call.RetryAfter(res.Err))
-	case tenure.Failed:
+	case ownership.Failed:
 		q.rules.Failed(now, call.RetryAfter(res.Err))
-	case tenure.Fatal:
+	case ownership.Fatal:
 		q.refuse(res.Err, q.rules.FailedForGood()...)
 	}
 	q.advance()

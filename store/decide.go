@@ -34,7 +34,7 @@ type Decision struct {
 // the store's clock.
 func Decide(c Claim, now time.Time, row, nextWaiter Lease) Decision {
 	since := now.Add(-max(c.Waited, 0)) // when the claimant began to wait
-	if nextWaiter.Left > limits.LongestPlace {
+	if nextWaiter.Left > limits.LongestWaiterTTL {
 		nextWaiter.Left = 0 // the clock was set back, so the row's owner may have stopped waiting long ago
 	}
 	reserved := nextWaiter.Left > 0 && nextWaiter.Owner != c.Owner && !nextWaiter.Acquired.After(since)
@@ -88,7 +88,7 @@ func refused(c Claim, now, since time.Time, nextWaiter Lease, why *HeldError) De
 			nextWaiter.Renewed = now
 		}
 		if pollsSlowly {
-			why.Again, nextWaiter.Left = limits.SlowPause, limits.LongestPlace
+			why.Again, nextWaiter.Left = limits.SlowPause, limits.LongestWaiterTTL
 		}
 	default:
 		// Another claim is next. nextWaiter.Renewed is the latest time at which a refused claim was told to ask again, and

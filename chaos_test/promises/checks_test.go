@@ -118,7 +118,7 @@ func (c *trial) checkTimeLimits() {
 func (c *trial) within(limit, took time.Duration, what string) {
 	const grace = 25 * time.Millisecond // for which a canceled call waits for its store
 	if c.db.simulated() && took > limit+grace {
-		c.Errorf("time limit: %s took %v instead of at most %v", what, took, limit)
+		c.Errorf("timeout: %s took %v instead of at most %v", what, took, limit)
 	}
 }
 

@@ -2,7 +2,7 @@
 //
 // The suite is a table whose rows are the [ways], and whose columns are the [faults]. A cell runs one [trial] for each
 // request that its way sends, and lets the fault begin at that request. Every trial has the same checks: one holder, a
-// true result, the documented time limit, and no row left behind.
+// true result, the documented timeout, and no row left behind.
 package promises
 
 import (

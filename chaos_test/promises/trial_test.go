@@ -237,7 +237,7 @@ func (c *trial) disturbance() route {
 // outlastTTL waits until the rows of a client that is cut off from now on have expired.
 func (c *trial) outlastTTL() {
 	time.Sleep(trust + time.Millisecond)
-	assert.NotContains(c, c.liveHolders(), subject, "time limit: the holder has outlived its trust window")
+	assert.NotContains(c, c.liveHolders(), subject, "timeout: the holder has outlived its trust window")
 	time.Sleep(beyondTTL - trust)
 }
 

@@ -48,7 +48,7 @@ func (w way) names(lock string) (names []string) {
 	return names
 }
 
-// The documented time limits, for the default settings and a store with replicas.
+// The documented timeouts, for the default settings and a store with replicas.
 const (
 	wait        = 20 * time.Second
 	waitLimit   = wait + time.Second

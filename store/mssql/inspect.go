@@ -179,7 +179,7 @@ func (s *Store) Survey(ctx context.Context, names []string) (store.Survey, error
 	if !texts.variant.decodesJSON && slices.ContainsFunc(names, func(name string) bool { return strings.ContainsAny(name, `"\`) }) {
 		statement, spell = &texts.surveyMasked, mask.Replace
 	}
-	args := []any{encodeNames(names, spell), limits.LongestPlace.Milliseconds()}
+	args := []any{encodeNames(names, spell), limits.LongestWaiterTTL.Milliseconds()}
 	err = s.pool.seek(ctx, statement, longestWait, sqlpool.Call{Op: "survey", Frequent: true, Args: args},
 		func() {}, // all three result sets are needed, and a SELECT fires no trigger that could add another
 		func(rows *sql.Rows) error {

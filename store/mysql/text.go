@@ -93,6 +93,6 @@ func (t table) fill(sql string) string {
 	}
 	return strings.NewReplacer("{table}", t.String(), "{tokens}", t.tokens().String(),
 		"{now}", "CAST(@now AS DATETIME(6))", "{waiter prefix}", literal(store.Place("")), "{batch}", fmt.Sprint(store.MaxBatch),
-		"{live waiter}", fmt.Sprint("TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), p.expires) BETWEEN 1 AND ", limits.LongestPlace.Microseconds()),
+		"{live waiter}", fmt.Sprint("TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), p.expires) BETWEEN 1 AND ", limits.LongestWaiterTTL.Microseconds()),
 	).Replace(strings.Join(statements, ""))
 }

@@ -190,5 +190,5 @@ var fragments = strings.NewReplacer(
 	"{page size}", strconv.Itoa(inspect.PageSize),
 	"{waiter prefix}", literal(nextWaiterPrefix),
 	"{waiter ttl}", interval(store.PlaceTTL), "{waiter renew}", interval(store.PlaceRenew),
-	"{slow after}", interval(limits.SlowAfter), "{slow pause}", interval(limits.SlowPause), "{longest waiter ttl}", interval(limits.LongestPlace),
+	"{slow after}", interval(limits.SlowAfter), "{slow pause}", interval(limits.SlowPause), "{longest waiter ttl}", interval(limits.LongestWaiterTTL),
 )

@@ -26,9 +26,9 @@ const (
 	SlowAfter = time.Minute     // how long a wait and a hold must both last before slow polling begins
 	SlowPause = 4 * time.Second // the pause between two slow polls
 
-	// LongestPlace is how long the next-waiter row of a slow poller lives. As for any waiter, the row has 400 ms left
+	// LongestWaiterTTL is how long the next-waiter row of a slow poller lives. As for any waiter, the row has 400 ms left
 	// when the next poll is due.
-	LongestPlace = SlowPause + 400*time.Millisecond
+	LongestWaiterTTL = SlowPause + 400*time.Millisecond
 )
 
 // PollsSlowly reports whether a waiter should poll slowly, given how long it has waited and how long the name has been held.

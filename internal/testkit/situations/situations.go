@@ -161,7 +161,7 @@ func idleStandby(t *testing.T, site Site) {
 		next := refusal(t, st, standby)
 		require.True(t, next.Next)
 		require.Equal(t, limits.SlowPause, next.Again)
-		until = next.Lease.Expires.Add(limits.LongestPlace - next.Lease.Left)
+		until = next.Lease.Expires.Add(limits.LongestWaiterTTL - next.Lease.Left)
 	}
 	line, err := st.NextInLine(t.Context(), []string{"job"})
 	require.NoError(t, err)

@@ -129,7 +129,7 @@ func NextInLine(ctx context.Context, names []string, rows Rows) (map[string]stor
 		if err != nil {
 			return nil, err
 		}
-		if name, wanted := nameOf[row.Name]; wanted && row.Left > 0 && row.Left <= limits.LongestPlace {
+		if name, wanted := nameOf[row.Name]; wanted && row.Left > 0 && row.Left <= limits.LongestWaiterTTL {
 			found[name] = row
 		}
 		if row.Name >= last {
@@ -155,7 +155,7 @@ func Survey(names []string, read func(name string) store.Lease) (found store.Sur
 	for _, name := range names {
 		row := read(name)
 		if row.Left == 0 {
-			if nextWaiter := read(store.Place(name)); nextWaiter.Left == 0 || nextWaiter.Left > limits.LongestPlace {
+			if nextWaiter := read(store.Place(name)); nextWaiter.Left == 0 || nextWaiter.Left > limits.LongestWaiterTTL {
 				found.Free = append(found.Free, name)
 			}
 			continue

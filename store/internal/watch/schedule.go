@@ -38,7 +38,7 @@ func (a *awaited) interval() time.Duration {
 // isStillNext reports whether the claim's next-waiter row can still be live.
 func (a *awaited) isStillNext(now time.Time) bool {
 	waited := now.Sub(a.refused)
-	return waited <= store.PlaceTTL || a.slow && waited <= limits.LongestPlace
+	return waited <= store.PlaceTTL || a.slow && waited <= limits.LongestWaiterTTL
 }
 
 // add records that a claim is next in line for a name that has been held for the given time. It reports whether the

@@ -1,4 +1,4 @@
-package tenure_test
+package ownership_test
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
@@ -25,10 +25,10 @@ func TestThousandsOfOrphansAreGoneSoonAfterAnOutage(t *testing.T) {
 		faults := faultstore.Wrap(memory.New())
 		calls := call.New(faults)
 		var repair sync.WaitGroup
-		cleaner := tenure.NewCleaner(context.Background(), repair.Go)
+		cleaner := ownership.NewCleaner(context.Background(), repair.Go)
 		faults.Add(faultstore.Fault{Ops: faultstore.Release, Fail: &store.UnavailableError{Err: errors.New("down")}})
 		for i := range orphans {
-			id := tenure.New(calls, clock.System(), store.Claim{Name: fmt.Sprint(i), Owner: store.NewOwner("me"), TTL: time.Hour}, limit)
+			id := ownership.New(calls, clock.System(), store.Claim{Name: fmt.Sprint(i), Owner: store.NewOwner("me"), TTL: time.Hour}, limit)
 			require.NoError(t, id.Acquire(t.Context(), false, 0).Err)
 			cleaner.GiveUp(id, 0)
 		}
@@ -47,8 +47,8 @@ func TestUnrespondedCleanUpOfALateGrantHasACause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faults := faultstore.Wrap(memory.New())
 		var tasks sync.WaitGroup
-		cleaner := tenure.NewCleaner(t.Context(), tasks.Go)
-		id := tenure.New(call.New(faults), clock.System(), store.Claim{Name: "job", Owner: store.NewOwner("me"), TTL: time.Hour}, limit)
+		cleaner := ownership.NewCleaner(t.Context(), tasks.Go)
+		id := ownership.New(call.New(faults), clock.System(), store.Claim{Name: "job", Owner: store.NewOwner("me"), TTL: time.Hour}, limit)
 		id.Late = func() { tasks.Go(func() { cleaner.GiveUp(id, limit) }) }
 		faults.Add(faultstore.Fault{Ops: faultstore.Acquire, HangBefore: true})
 		require.Error(t, id.Acquire(t.Context(), false, 0).Err)

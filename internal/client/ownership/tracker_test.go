@@ -1,4 +1,4 @@
-package tenure_test
+package ownership_test
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/client/tenure"
+	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
@@ -23,7 +23,7 @@ const limit = time.Second
 // rig is a tracker on a store with faults.
 type rig struct {
 	*testing.T
-	*tenure.Tracker
+	*ownership.Tracker
 	mem    *memory.Store
 	faults *faultstore.Store
 	start  time.Time
@@ -36,7 +36,7 @@ func bubble(t *testing.T, name string, f func(r *rig)) {
 			mem := memory.New()
 			r := &rig{T: t, mem: mem, faults: faultstore.Wrap(mem), start: time.Now()}
 			claim := store.Claim{Name: "job", Owner: "me/1", TTL: 10 * time.Second}
-			r.Tracker = tenure.New(call.New(r.faults), clock.System(), claim, limit)
+			r.Tracker = ownership.New(call.New(r.faults), clock.System(), claim, limit)
 			r.UsefulFor = 5 * time.Second
 			r.Late = func() { assert.NoError(t, r.CleanUp(t.Context(), limit)) }
 			defer synctest.Wait()
@@ -184,7 +184,7 @@ func TestRelease(t *testing.T) {
 	})
 	bubble(t, "if the row is gone after an unclear attempt, the release succeeded, unless trust was over", func(r *rig) {
 		for _, trusted := range []bool{true, false} {
-			r.Tracker = tenure.New(call.New(r.faults), clock.System(), store.Claim{Name: "job", Owner: store.NewOwner("me"), TTL: 10 * time.Second}, limit)
+			r.Tracker = ownership.New(call.New(r.faults), clock.System(), store.Claim{Name: "job", Owner: store.NewOwner("me"), TTL: 10 * time.Second}, limit)
 			_, err := r.acquire()
 			require.NoError(r, err)
 			r.Hold()

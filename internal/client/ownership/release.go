@@ -1,4 +1,4 @@
-package tenure
+package ownership
 
 import (
 	"cmp"
@@ -57,7 +57,7 @@ func (t *Tracker) Release(within, hold time.Duration) (holder string, _ error) {
 // TryRelease is like Release, but makes only one call to the store.
 func (t *Tracker) TryRelease(ctx context.Context) (holder string, _ error) {
 	t.on(evEnd)
-	return t.attempt(ctx, time.Now().Add(t.limit), t.calls.Release, nil)
+	return t.releaseOnce(ctx, time.Now().Add(t.limit), t.calls.Release, nil)
 }
 
 // CleanUp deletes the row of an ID that was given up. It retries like Release, for at most within or until ctx is done.
@@ -89,9 +89,9 @@ func (t *Tracker) retry(ctx context.Context, within time.Duration, send send) (h
 	}
 	for n, now := 0, began; ; n, now = n+1, time.Now() {
 		end := now.Add(min(cmp.Or(within, limit)-now.Sub(began), limit))
-		holder, err := t.attempt(ctx, end, send, late)
+		holder, err := t.releaseOnce(ctx, end, send, late)
 		if errors.Is(err, store.ErrLost) && t.current().release == clearing {
-			_, _ = t.attempt(ctx, end, send, nil) // if this fails, the cleaner retries it
+			_, _ = t.releaseOnce(ctx, end, send, nil) // if this fails, the cleaner retries it
 		}
 		if !errors.Is(err, store.ErrUnavailable) {
 			return holder, err // a retry would not help
@@ -155,13 +155,13 @@ func (s *lateSuccess) happened() bool {
 	return s.released
 }
 
-// attempt sends the statement that the state machine asks for, and reports the result to it. It returns by end.
-func (t *Tracker) attempt(ctx context.Context, end time.Time, send send, late lateFunc) (holder string, err error) {
+// releaseOnce sends the statement that the state machine asks for, and reports the result to it. It returns by end.
+func (t *Tracker) releaseOnce(ctx context.Context, end time.Time, send send, late lateFunc) (holder string, err error) {
 	t.on(evBegin)
 	// As long as the predecessor has the row, a delayed handoff can still give it to this ID. So a release of this ID is
 	// final only after that of the predecessor.
 	if p := t.Predecessor; p != nil && p.current().release != settled {
-		if _, err := p.attempt(ctx, end, send, nil); err != nil && !errors.Is(err, store.ErrLost) {
+		if _, err := p.releaseOnce(ctx, end, send, nil); err != nil && !errors.Is(err, store.ErrLost) {
 			return holder, err
 		}
 	}

@@ -1,4 +1,4 @@
-// Package tenure follows one owner ID from its first Acquire to its final Release.
+// Package ownership follows one owner ID from its first Acquire to its final Release.
 //
 // A request to a database has three possible outcomes: it was applied, it was not applied, or the client does not know.
 // In the third case the statement may even be applied much later. The client must neither trust a row that it may not
@@ -14,4 +14,4 @@
 //
 // The decisions are in state.go, which is a pure state machine. acquire.go and release.go send the requests, and
 // cleaner.go retries releases that have failed.
-package tenure
+package ownership

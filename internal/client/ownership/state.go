@@ -1,4 +1,4 @@
-package tenure
+package ownership
 
 // ownerState is the state machine of one owner ID. It is pure: [Tracker] reports each event to it, and asks it what to
 // send and what a response means.
