@@ -4,17 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/clock"
@@ -125,11 +122,6 @@ func TestConfig(t *testing.T) {
 	})
 }
 
-type seenEvent struct {
-	kind eventKind
-	ev   Event
-}
-
 // TestSlowStore checks the promise in Config's comment: a lock survives on any store with round trips shorter than a
 // seventh of TTL − Margin, for every accepted Config.
 func TestSlowStore(t *testing.T) {
@@ -181,185 +173,26 @@ func (s *slowStore) Renew(ctx context.Context, claims []store.Claim) ([]store.Re
 	return results, cmp.Or(s.travel(ctx), err)
 }
 
-// eventLog records the events that the hooks get.
-type eventLog struct {
-	mu   sync.Mutex
-	seen []seenEvent
-}
-
-func (l *eventLog) hooks() Hooks {
-	on := func(k eventKind) func(Event) {
-		return func(e Event) {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			l.seen = append(l.seen, seenEvent{kind: k, ev: e})
-		}
-	}
-	return Hooks{
-		Waiting: on(evWaiting), Acquired: on(evAcquired), Refused: on(evRefused), Renewed: on(evRenewed),
-		AtRisk: on(evAtRisk), Lost: on(evLost), Released: on(evReleased),
-	}
-}
-
-func (l *eventLog) of(k eventKind) []Event {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var out []Event
-	for _, r := range l.seen {
-		if r.kind == k {
-			out = append(out, r.ev)
-		}
-	}
-	return out
-}
-
-func (l *eventLog) count(k eventKind) int { return len(l.of(k)) }
-
-func TestEvents(t *testing.T) {
-	capture := func(cfg Config, level slog.Level) (Config, *bytes.Buffer) {
-		var out bytes.Buffer
-		cfg.Logger = slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level}))
-		return cfg, &out
-	}
-
-	bubble(t, "a normal end of a lock logs no warning", func(t *testing.T) {
-		r := newRig(t)
-		cfg, out := capture(three(), slog.LevelWarn)
-		c := r.client(cfg)
-		for range 100 {
-			require.NoError(t, mustLock(t, c, "job").Unlock())
-		}
-		g := mustLock(t, c, "job")
-		other := r.client(cfg)
-		for range 100 {
-			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-			_, err := other.Lock(ctx, "job")
-			require.ErrorIs(t, err, ErrHeld)
-			cancel()
-			_, err = other.Lock(t.Context(), "job", WithWait(50*time.Millisecond))
-			require.ErrorIs(t, err, ErrHeld)
-		}
-		require.NoError(t, g.Unlock())
-		require.NoError(t, c.Close(t.Context()))
-		require.NoError(t, other.Close(t.Context()))
-		require.Empty(t, out.String())
+func TestConfirmTimeout(t *testing.T) {
+	t.Run("the default is the maximum for each TTL", func(t *testing.T) {
+		cfg, err := Config{}.withDefaults()
+		require.NoError(t, err)
+		require.Equal(t, 15300*time.Millisecond, cfg.timing(cfg.TTL).confirm)
+		require.Equal(t, 510*time.Millisecond, cfg.timing(time.Second).confirm.Round(time.Millisecond))
+		cfg.ConfirmTimeout = 2 * time.Second
+		require.Equal(t, 2*time.Second, cfg.timing(cfg.TTL).confirm)
+		require.Equal(t, 2*time.Second, cfg.timing(time.Minute).confirm)
+		require.Equal(t, 510*time.Millisecond, cfg.timing(time.Second).confirm.Round(time.Millisecond))
 	})
-
-	bubble(t, "contention logs no warning", func(t *testing.T) {
-		r := newRig(t)
-		cfg, out := capture(Config{TTL: time.Second}, slog.LevelInfo)
-		var wg sync.WaitGroup
-		for range 8 {
-			c := r.on(r.mem, cfg)
-			wg.Go(func() {
-				for r.at() < 10*time.Second {
-					g, err := c.Lock(context.Background(), "job")
-					if assert.NoError(t, err) {
-						time.Sleep(20 * time.Millisecond)
-						assert.NoError(t, g.Unlock())
-					}
-				}
-			})
+	t.Run("a longer timeout is refused, with the numbers", func(t *testing.T) {
+		_, err := New(memory.New(), Config{ConfirmTimeout: 15300 * time.Millisecond})
+		require.NoError(t, err)
+		_, err = New(memory.New(), Config{ConfirmTimeout: 15301 * time.Millisecond})
+		require.ErrorIs(t, err, ErrInvalid)
+		for _, number := range []string{"15.301s", "15.3s", "30s", "3s", "10s"} {
+			require.ErrorContains(t, err, number)
 		}
-		wg.Wait()
-		require.Empty(t, out.String())
-	})
-
-	bubble(t, "events of a lock are logged with fixed keys", func(t *testing.T) {
-		r := newRig(t)
-		cfg, out := capture(three(), slog.LevelDebug)
-		var events eventLog
-		cfg.Hooks = events.hooks()
-		c := r.client(cfg)
-		other := mustLock(t, r.healthy(three()), "job")
-		time.AfterFunc(2*time.Second, func() { _ = other.Unlock() })
-		g := mustLock(t, c, "job")
-		r.outage(errDown)
-		<-g.Context().Done()
-		r.faults.Clear()
-		require.ErrorIs(t, g.Unlock(), ErrLost)
-		require.NoError(t, c.Close(t.Context()))
-
-		require.Equal(t, 1, events.count(evWaiting))
-		var held *HeldError
-		require.ErrorAs(t, events.of(evWaiting)[0].Err, &held)
-		require.Equal(t, other.Owner(), held.Lease.Owner)
-		require.Positive(t, events.count(evRefused))
-		got := events.of(evAcquired)
-		require.Len(t, got, 1)
-		require.Equal(t, g.Token(), got[0].Token)
-		require.GreaterOrEqual(t, got[0].Waited, 2*time.Second)
-		require.Equal(t, 1, events.count(evAtRisk))
-		require.ErrorIs(t, events.of(evAtRisk)[0].Err, errDown)
-		require.Equal(t, 1, events.count(evLost))
-		require.Equal(t, 1, events.count(evReleased))
-		for _, key := range []string{"name=job", "owner=", "token=", "waited=", "held=", "left=", "reason=unconfirmed", "err="} {
-			require.Contains(t, out.String(), key)
-		}
-		require.Contains(t, out.String(), "level=ERROR msg=\"leasehold: lost\"")
-		require.Contains(t, out.String(), "level=WARN msg=\"leasehold: at risk\"")
+		_, err = New(memory.New(), Config{ConfirmTimeout: -1})
+		require.ErrorIs(t, err, ErrInvalid)
 	})
 }
-
-func TestMisbehavingHooks(t *testing.T) {
-	bubble(t, "hooks may be slow, panic, and use the client", func(t *testing.T) {
-		r := newRig(t)
-		var c *Client
-		cfg := three()
-		cfg.Hooks.Acquired = func(e Event) {
-			if e.Name == "job" {
-				g, err := c.Lock(context.Background(), "from a hook")
-				assert.NoError(t, err)
-				assert.NoError(t, g.Unlock())
-				panic("a bug in the user's code")
-			}
-		}
-		released := make(chan Event, 2)
-		cfg.Hooks.Released = func(e Event) { released <- e }
-		c = r.client(cfg)
-		require.NoError(t, mustLock(t, c, "job").Unlock())
-		<-released
-		<-released
-	})
-
-	bubble(t, "losses are kept when other events are dropped, and dropped events are counted", func(t *testing.T) {
-		r := newRig(t)
-		gate := make(chan struct{})
-		var lost, acquiredN int
-		var dropped uint64
-		cfg := three()
-		cfg.Hooks = Hooks{
-			Acquired: func(Event) { <-gate; acquiredN++ },
-			Lost:     func(e Event) { lost++; dropped = e.Dropped },
-		}
-		c := r.client(cfg)
-		for n := range 2000 {
-			mustKeep(t, mustLock(t, c, nth(n)))
-		}
-		r.outage(errors.New("down"))
-		time.Sleep(10 * time.Second)
-		close(gate)
-		require.NoError(t, c.events.queue.Wait(t.Context()))
-		require.Equal(t, 2000, lost)
-		require.Equal(t, uint64(2000-acquiredN), dropped)
-		require.InDelta(t, maxQueued, acquiredN, 2)
-	})
-
-	bubble(t, "a hook that never returns does not use up the memory", func(t *testing.T) {
-		gate := make(chan struct{})
-		e := newEvents(Config{Hooks: Hooks{Lost: func(Event) { <-gate }}})
-		e.emit(evLost, Event{})
-		synctest.Wait()
-		for range maxEnds + 7 {
-			e.emit(evLost, Event{})
-		}
-		require.Equal(t, uint64(7), e.dropped.Load())
-		close(gate)
-		require.NoError(t, e.queue.Wait(t.Context()))
-	})
-}
-
-func nth(n int) string { return fmt.Sprintf("name-%d", n) }
-
-// mustKeep keeps a guard reachable until the test ends, as in a program that uses it.
-func mustKeep(t *testing.T, g *Guard) { t.Cleanup(func() { _ = g.Name() }) }

@@ -232,3 +232,23 @@ func TestOrderOfEvents(t *testing.T) {
 		}
 	})
 }
+
+// slowErr is a user's context whose Err may take long, for example because it uses a mutex.
+type slowErr struct {
+	context.Context
+	unblock chan struct{}
+}
+
+func (s slowErr) Err() error { <-s.unblock; return s.Context.Err() }
+
+func TestSlowParentContext(t *testing.T) {
+	bubble(t, "the Err of the parent takes long", func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		p := slowErr{ctx, make(chan struct{}, 1000)}
+		p.unblock <- struct{}{}
+		time.AfterFunc(20*time.Second, func() { close(p.unblock) })
+		r := newGuardRig(t, p)
+		require.LessOrEqual(t, r.doneAt(), guardTrust)
+	})
+}

@@ -2,16 +2,13 @@ package mutex
 
 import (
 	"context"
-	"sync"
-	"sync/atomic"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
@@ -84,21 +81,6 @@ func (r *rig) row(name string) (store.Lease, bool) {
 	return l, err == nil
 }
 
-func mustLock(t *testing.T, c *Client, name string, opts ...Option) *Guard {
-	t.Helper()
-	g, err := via(t, c).Lock(context.Background(), name, opts...)
-	require.NoError(t, err)
-	return g
-}
-
-// assertLock is mustLock for other goroutines than the test's own, which must not stop the test.
-func assertLock(t *testing.T, c *Client, name string) *Guard {
-	t.Helper()
-	g, err := via(t, c).Lock(context.Background(), name)
-	assert.NoError(t, err)
-	return g
-}
-
 // doneAt returns when a context ended, as a time since the start of the test.
 func (r *rig) doneAt(ctx context.Context) time.Duration {
 	r.t.Helper()
@@ -108,58 +90,6 @@ func (r *rig) doneAt(ctx context.Context) time.Duration {
 		require.FailNow(r.t, "the context does not end")
 	}
 	return r.at()
-}
-
-// inside counts the holders of a lock independently of the lock.
-type inside struct {
-	mu        sync.Mutex
-	now, most int
-	total     int
-	tokens    []uint64
-}
-
-func (i *inside) enter(g *Guard) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.now++
-	i.total++
-	i.most = max(i.most, i.now)
-	i.tokens = append(i.tokens, g.Token())
-}
-
-func (i *inside) leave() {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.now--
-}
-
-func (i *inside) check(t *testing.T) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	assert.Equal(t, 1, i.most, "more than one holder")
-	for n := 1; n < len(i.tokens); n++ {
-		require.Greater(t, i.tokens[n], i.tokens[n-1], "tokens grow in the order of the grants")
-	}
-}
-
-// clocks is a clock that a test can change independently of the bubble's time.
-type clocks struct {
-	mu              sync.Mutex
-	suspended, step time.Duration
-}
-
-func (c *clocks) now() clock.Instant {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := time.Duration(time.Now().UnixNano())
-	return clock.Instant{Mono: now, Suspended: c.suspended, Wall: now + c.suspended + c.step}
-}
-
-func (c *clocks) move(suspend, step time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.suspended += suspend
-	c.step += step
 }
 
 func downError(err error) error { return &store.UnavailableError{Op: "test", Err: err} }
@@ -173,19 +103,35 @@ func (r *rig) outage(err error) {
 	r.faults.Add(faultstore.Fault{Ops: faultstore.All, Fail: downError(err)})
 }
 
-func (r *rig) owner(name string) string {
-	row, found := r.row(name)
-	require.True(r.t, found)
-	return row.Owner
+var errDown = errors.New("connection refused")
+
+func mustLock(t *testing.T, c *Client, name string, opts ...Option) *Guard {
+	t.Helper()
+	g, err := c.Lock(context.Background(), name, opts...)
+	require.NoError(t, err)
+	return g
 }
 
-// lastRenewalBefore sleeps until a time of the test, and returns when the last renewal before it was sent.
-func (r *rig) lastRenewalBefore(d time.Duration) time.Duration {
-	r.t.Helper()
-	var last atomic.Int64
-	r.faults.Add(faultstore.Fault{Ops: faultstore.Renew, Before: func() { last.Store(int64(r.at())) }})
-	r.sleepUntil(d)
-	r.faults.Clear()
-	require.Positive(r.t, last.Load(), "no renewal yet")
-	return time.Duration(last.Load())
+// nameAndSet locks "job" through each of the two kinds of queue.
+var nameAndSet = map[string]func(context.Context, *Client, ...Option) (*Guard, error){
+	"a name": func(ctx context.Context, c *Client, opts ...Option) (*Guard, error) {
+		return c.Lock(ctx, "job", opts...)
+	},
+	"a set": func(ctx context.Context, c *Client, opts ...Option) (*Guard, error) {
+		return c.Counted("job", 1).Lock(ctx, opts...)
+	},
+}
+
+// slowReplicas is a store whose replicas show every lease, but need some time to say so.
+type slowReplicas struct {
+	store.Store
+	lag time.Duration
+}
+
+func (s slowReplicas) Confirm(_ context.Context, leases []store.Lease) (shown []time.Time, _ error) {
+	time.Sleep(s.lag)
+	for _, l := range leases {
+		shown = append(shown, l.Expires)
+	}
+	return shown, nil
 }

@@ -1,14 +1,19 @@
-// Package scenario_test tests whole scenarios through the public API of package mutex: several processes that wait for
-// each other, outages, and transactions under nested locks.
+// Package scenario_test tests package mutex through its public API. Its files have the same prefixes as those of that
+// package, which keeps only the tests that need its internals.
 package scenario_test
 
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
@@ -77,13 +82,6 @@ func (r *rig) row(name string) (store.Lease, bool) {
 	return l, err == nil
 }
 
-func mustLock(t *testing.T, c *Client, name string, opts ...Option) *Guard {
-	t.Helper()
-	g, err := c.Lock(context.Background(), name, opts...)
-	require.NoError(t, err)
-	return g
-}
-
 func downError(err error) error { return &store.UnavailableError{Op: "test", Err: err} }
 
 func unclearError(err error) error {
@@ -101,60 +99,99 @@ func (r *rig) owner(name string) string {
 	return row.Owner
 }
 
-func (r *rig) rowNames() (names []string) {
-	synctest.Wait()
-	for row := range r.mem.List(context.Background(), "") {
-		names = append(names, row.Name)
-	}
-	return names
-}
-
-func workFor(d time.Duration) func(context.Context) error {
-	return func(context.Context) error { time.Sleep(d); return nil }
-}
-
-// works returns a job that takes d, unless its context is canceled earlier.
-func works(d time.Duration, err error) func(context.Context) error {
-	return func(ctx context.Context) error {
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
-		return err
-	}
-}
-
-// once calls Once for "job" with a hold of a minute, and expects no error.
-func once(t *testing.T, c *Client) bool {
-	t.Helper()
-	ran, err := c.Once(t.Context(), "job", time.Minute, works(0, nil))
-	require.NoError(t, err)
-	return ran
-}
-
-// history returns the runs of a job after all clients have finished their pending writes.
-func history(t *testing.T, c *Client, name string) []Run {
-	t.Helper()
-	synctest.Wait()
-	runs, err := c.History(t.Context(), name)
-	require.NoError(t, err)
-	return runs
-}
-
-// live counts the live rows with a prefix.
-func (r *rig) live(t *testing.T, prefix string) (n int) {
-	synctest.Wait()
-	for row, err := range r.mem.List(t.Context(), prefix) {
-		require.NoError(t, err)
-		if row.Left > 0 {
-			n++
-		}
-	}
-	return n
-}
-
 var errDown = errors.New("connection refused")
 
 // forReaders is the metadata of the name's row while readers hold it. It must not change, because earlier versions
 // write and compare the same text.
 const forReaders = "for readers that wait"
+
+func mustLock(t *testing.T, c *Client, name string, opts ...Option) *Guard {
+	t.Helper()
+	g, err := via(t, c).Lock(context.Background(), name, opts...)
+	require.NoError(t, err)
+	return g
+}
+
+// assertLock is mustLock for other goroutines than the test's own, which must not stop the test.
+func assertLock(t *testing.T, c *Client, name string) *Guard {
+	t.Helper()
+	g, err := via(t, c).Lock(context.Background(), name)
+	assert.NoError(t, err)
+	return g
+}
+
+// inside counts the holders of a lock independently of the lock.
+type inside struct {
+	mu        sync.Mutex
+	now, most int
+	total     int
+	tokens    []uint64
+}
+
+func (i *inside) enter(g *Guard) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.now++
+	i.total++
+	i.most = max(i.most, i.now)
+	i.tokens = append(i.tokens, g.Token())
+}
+
+func (i *inside) leave() {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.now--
+}
+
+func (i *inside) check(t *testing.T) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	assert.Equal(t, 1, i.most, "more than one holder")
+	for n := 1; n < len(i.tokens); n++ {
+		require.Greater(t, i.tokens[n], i.tokens[n-1], "tokens grow in the order of the grants")
+	}
+}
+
+// lastRenewalBefore sleeps until a time of the test, and returns when the last renewal before it was sent.
+func (r *rig) lastRenewalBefore(d time.Duration) time.Duration {
+	r.t.Helper()
+	var last atomic.Int64
+	r.faults.Add(faultstore.Fault{Ops: faultstore.Renew, Before: func() { last.Store(int64(r.at())) }})
+	r.sleepUntil(d)
+	r.faults.Clear()
+	require.Positive(r.t, last.Load(), "no renewal yet")
+	return time.Duration(last.Load())
+}
+
+func nth(n int) string { return fmt.Sprintf("name-%d", n) }
+
+// mustKeep keeps a guard reachable until the test ends, as in a program that uses it.
+func mustKeep(t *testing.T, g *Guard) { t.Cleanup(func() { _ = g.Name() }) }
+
+// doneAt returns when a context ended, as a time since the start of the test.
+func (r *rig) doneAt(ctx context.Context) time.Duration {
+	r.t.Helper()
+	select {
+	case <-ctx.Done():
+	case <-time.After(time.Hour):
+		require.FailNow(r.t, "the context does not end")
+	}
+	return r.at()
+}
+
+// stateOf returns the health of a client without a call to its store.
+func stateOf(c *Client) Health {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return c.Health(ctx)
+}
+
+// slotNames returns the sorted names of the slots of a semaphore.
+func slotNames(name string, n int) []string {
+	names := []string{name}
+	for i := 2; i <= n; i++ {
+		names = append(names, fmt.Sprintf("%s (%d)", name, i))
+	}
+	slices.Sort(names)
+	return names
+}
