@@ -46,6 +46,10 @@ var malformed = []string{
 
 func TestMalformedAddress(t *testing.T) {
 	t.Parallel()
+	t.Run("the error is about the format that the user has written", func(t *testing.T) {
+		_, _, errs := inProcess(t, []string{storeVar + "=odbc:server=x;uid=u;pwd={S3cret!"}, "list")
+		assert.Contains(t, errs, "each { has its }")
+	})
 	t.Run("a malformed store name is refused without contacting a server, and is not shown", func(t *testing.T) {
 		for _, target := range malformed {
 			for _, test := range []struct{ env, args []string }{

@@ -1,6 +1,7 @@
 package address
 
 import (
+	"cmp"
 	"context"
 	"regexp"
 	"strings"
@@ -35,7 +36,7 @@ func (s *Settings) Config() drivers.Config {
 // those. The store gets an ADO.NET string as it was written, so that it reports the same mistakes as in a Go program.
 func (s *Settings) openServer(ctx context.Context, target string) (_ Store, err error) {
 	if s.url, err = s.Server().ParseURL(drivers.AsURL(target)); err != nil {
-		return nil, err
+		return nil, cmp.Or(rejectedAsWritten(target), err)
 	}
 	s.name, _ = withoutPassword(target)
 	if s.password, err = s.findPassword(ctx); err != nil {
@@ -66,6 +67,19 @@ func (s *Settings) openServer(ctx context.Context, target string) (_ Store, err 
 		return nil, err
 	}
 	return st, nil
+}
+
+// rejectedAsWritten returns the store's error for a string in the format of ADO.NET or ODBC. An error about its URL would
+// describe a text that the user has never written.
+func rejectedAsWritten(target string) error {
+	if drivers.AsURL(target) == target {
+		return nil
+	}
+	st, err := drivers.Open(dsn.Trim(target), drivers.Config{})
+	if err == nil {
+		_ = st.Close() // it has not connected
+	}
+	return err
 }
 
 // interactiveLoginTimeout is how long a user has to enter a name, a password and a second factor.
