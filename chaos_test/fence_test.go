@@ -88,7 +88,9 @@ func staleCommits(t *testing.T, driver, dsn string, fenced bool) {
 	require.NoError(t, cmd.Start())
 	defer func() {
 		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
+		if err := cmd.Wait(); t.Failed() {
+			t.Log("the writer has ended with:", err)
+		}
 	}()
 	replies := bufio.NewScanner(out)
 	for range *fenceRounds {
