@@ -111,6 +111,10 @@ func TestHistoryTellsOutcomesApart(t *testing.T) {
 		}, told(runs))
 		assert.True(t, r.start.Equal(runs[5].Began))
 		assert.Equal(t, 1, r.live(t, ""), "records are no locks")
+
+		time.Sleep(time.Hour)
+		require.True(t, once(t, reader))
+		assert.Equal(t, []string{"succeeded 0s", "unfinished 0s"}, told(history(t, reader, "job"))[:2], "also after a later run")
 	})
 }
 
