@@ -88,6 +88,17 @@ func TestClientAdaptsWithinAMinuteWhenTheLatencyRises(t *testing.T) {
 	}
 }
 
+// The baseline expires after 20 s, just as the overload ends. The drain removes the queue but not the network's latency,
+// and the limiter rejects callers for as long as the drain continues.
+func TestDrainEndsWhenOnlyTheNetworkIsSlow(t *testing.T) {
+	simulate(t, "an overloaded database has moved 400 ms away", small, func(s *service) {
+		s.offer(10, 10*second, waitsASecond)
+		s.become(profile{capacity: capacity, latency: 400 * ms})
+		s.offer(130, 10*second, waitsASecond)
+		s.expectPercent(85, s.offer(60, 20*second, waitsASecond))
+	})
+}
+
 // The adaptive limit mistakes each of these situations for a queue, and rejects callers needlessly.
 func TestFixedLimitServesCallersWhateverTheLatency(t *testing.T) {
 	cfg := mutex.Config{MaxInFlight: 1000}

@@ -62,6 +62,15 @@ func TestBaselineIsMeasuredAgain(t *testing.T) {
 	}
 }
 
+func TestLatencyThatStopsFallingDuringADrainBecomesTheBaseline(t *testing.T) {
+	l := limit{baseline: ms, expires: at(0), previous: time.Second, congested: at(0), starved: at(0)}
+	l.measure(at(1000), 300*ms, 1)
+	require.True(t, l.draining(at(1000)))
+	l.measure(at(1300), 300*ms, 1)
+	require.False(t, l.draining(at(1300)))
+	require.Equal(t, 300*ms, l.baseline)
+}
+
 func TestClientsMeasureAtTheSameMoment(t *testing.T) {
 	for _, n := range []int{-9000, 0, 1, 9000} {
 		require.Equal(t, at(20_000), nextMeasurement(at(n)))
