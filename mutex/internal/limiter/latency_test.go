@@ -18,7 +18,7 @@ func fast(latency, jitter time.Duration) profile {
 
 func TestLoadBelowTheCapacityIsServed(t *testing.T) {
 	for name, p := range map[string]profile{"a busy database": small, "jitter": fast(5*ms, 400*ms), "a distant database": fast(450*ms, 0)} {
-		simulate(t, name, p, func(s *service) { s.expectPercent(95, s.offer(capacity*9/10, 5*second, handler)) })
+		simulate(t, name, p, func(s *service) { s.expectPercent(98, s.offer(capacity*9/10, 5*second, handler)) })
 	}
 }
 
@@ -80,9 +80,9 @@ func TestClientAdaptsWithinAMinuteWhenTheLatencyRises(t *testing.T) {
 			s.meanwhile(test.rate, time.Minute, test.caller)
 			time.Sleep(time.Minute)
 			if test.burst > 0 {
-				s.expectPercent(99, s.burst(test.burst, test.caller))
+				s.expectPercent(100, s.burst(test.burst, test.caller))
 			} else {
-				s.expectPercent(95, s.offer(test.rate, 10*second, test.caller))
+				s.expectPercent(97, s.offer(test.rate, 10*second, test.caller))
 			}
 		})
 	}
@@ -105,7 +105,7 @@ func TestFixedLimitServesCallersWhateverTheLatency(t *testing.T) {
 	simulateWith(t, "it jumps to 800 ms", fast(2*ms, 0), cfg, func(s *service) {
 		s.offer(100, 3*second, waitsASecond)
 		s.become(fast(800*ms, 0))
-		s.expectPercent(95, s.offer(100, 11*second, waitsASecond))
+		s.expectPercent(99, s.offer(100, 11*second, waitsASecond))
 	})
 	simulateWith(t, "it rises to 800 ms within 6 s", fast(2*ms, 0), cfg, func(s *service) {
 		pace.Once(s.T)
@@ -115,20 +115,20 @@ func TestFixedLimitServesCallersWhateverTheLatency(t *testing.T) {
 				time.Sleep(15 * ms)
 			}
 		})
-		s.expectPercent(95, s.offer(100, 14*second, waitsASecond))
+		s.expectPercent(99, s.offer(100, 14*second, waitsASecond))
 	})
 	simulateWith(t, "it varies up to 1.5 s", fast(5*ms, 1495*ms), cfg, func(s *service) {
 		pace.Once(s.T)
-		s.expectPercent(95, s.offer(100, 14*second, caller{deadline: 5 * second}))
+		s.expectPercent(99, s.offer(100, 14*second, caller{deadline: 5 * second}))
 	})
 	simulateWith(t, "it varies up to 300 ms before a burst", fast(5*ms, 295*ms), cfg, func(s *service) {
 		s.offer(20, 5*second, handler)
-		s.expectPercent(95, s.burst(500, handler))
+		s.expectPercent(99, s.burst(500, handler))
 	})
 	simulateWith(t, "it jumps to 150 ms shortly before a burst", fast(2*ms, 0), cfg, func(s *service) {
 		s.offer(20, 3*second, handler)
 		s.become(fast(150*ms, 0))
 		s.offer(20, 5*second, handler)
-		s.expectPercent(95, s.burst(300, handler))
+		s.expectPercent(99, s.burst(300, handler))
 	})
 }

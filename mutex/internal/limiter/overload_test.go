@@ -30,21 +30,21 @@ func overload(c caller, percent int) func(*service) {
 }
 
 func TestOverloadedDatabaseKeepsServing(t *testing.T) {
-	simulate(t, "with the adaptive limit", small, overload(handler, 50))
-	simulateWith(t, "with a fixed limit", small, mutex.Config{MaxInFlight: 20}, overload(handler, 50))
+	simulate(t, "with the adaptive limit", small, overload(handler, 70))
+	simulateWith(t, "with a fixed limit", small, mutex.Config{MaxInFlight: 20}, overload(handler, 85))
 }
 
 func TestOverloadOfEveryKind(t *testing.T) {
 	pace.Once(t)
-	simulate(t, "WithWait", small, overload(waitsASecond, 50))
-	simulate(t, "short deadlines", small, overload(caller{deadline: 150 * ms}, 40))
-	simulate(t, "long work", smallUnbatched, overload(caller{deadline: second, work: 400 * ms}, 70))
-	simulate(t, "names that repeat", small, overload(caller{deadline: second, names: 150}, 50))
-	simulate(t, "sets, which need a third call", smallUnbatched, overload(caller{deadline: second, slots: 3}, 45))
-	simulate(t, "no batches", smallUnbatched, overload(handler, 80))
-	simulate(t, "slow grants", profile{latency: 2 * ms, perGrant: 2 * second / capacity}, overload(handler, 40))
-	simulate(t, "slow releases", profile{latency: 2 * ms, perRelease: 2 * second / capacity}, overload(handler, 40))
-	simulate(t, "a distant database", profile{capacity: capacity, latency: 100 * ms}, overload(handler, 40))
+	simulate(t, "WithWait", small, overload(waitsASecond, 70))
+	simulate(t, "short deadlines", small, overload(caller{deadline: 150 * ms}, 60))
+	simulate(t, "long work", smallUnbatched, overload(caller{deadline: second, work: 400 * ms}, 95))
+	simulate(t, "names that repeat", small, overload(caller{deadline: second, names: 150}, 70))
+	simulate(t, "sets, which need a third call", smallUnbatched, overload(caller{deadline: second, slots: 3}, 63))
+	simulate(t, "no batches", smallUnbatched, overload(handler, 95))
+	simulate(t, "slow grants", profile{latency: 2 * ms, perGrant: 2 * second / capacity}, overload(handler, 55))
+	simulate(t, "slow releases", profile{latency: 2 * ms, perRelease: 2 * second / capacity}, overload(handler, 75))
+	simulate(t, "a distant database", profile{capacity: capacity, latency: 100 * ms}, overload(handler, 60))
 	simulate(t, "two queues that are too much only together", small, func(s *service) {
 		s.meanwhile(60, 20*second, caller{deadline: 1500 * ms})
 		s.offer(60, 10*second, caller{deadline: 1700 * ms})
@@ -59,22 +59,22 @@ func TestOverloadOfEveryKind(t *testing.T) {
 			}
 			time.Sleep(second)
 		}
-		s.expect(10*capacity*4/10, &all)
+		s.expect(10*capacity*85/100, &all)
 	})
 	simulate(t, "the first responses are too late", smallUnbatched, func(s *service) {
 		s.stall(1500 * ms)
 		s.offer(3*capacity, 10*second, handler)
-		s.expect(5*capacity/2, s.offer(3*capacity, 5*second, handler))
+		s.expect(5*capacity*65/100, s.offer(3*capacity, 5*second, handler))
 	})
 	simulate(t, "the database is throttled", profile{capacity: 5000, latency: 2 * ms}, func(s *service) {
 		s.offer(3*capacity, 2*second, handler)
 		s.become(small)
 		s.offer(3*capacity, 6*second, handler)
-		s.expect(5*capacity*4/10, s.offer(3*capacity, 5*second, handler))
+		s.expect(5*capacity*7/10, s.offer(3*capacity, 5*second, handler))
 	})
 	simulate(t, "full batches limit a distant database to 3,600 locks per second", profile{latency: 250 * ms, jitter: 40 * ms}, func(s *service) {
 		s.offer(2000, second, handler)
-		s.expect(3*2000, s.offer(5000, 3*second, handler))
+		s.expect(3*3200, s.offer(5000, 3*second, handler))
 	})
 }
 
@@ -89,7 +89,7 @@ func TestClientsThatShareAnOverloadedDatabaseKeepItBusy(t *testing.T) {
 			}
 			s.offer(20, 5*second, handler)
 			for range 4 {
-				s.expect(20*capacity*4/10, s.offer(2*capacity, 20*second, handler))
+				s.expect(20*capacity*65/100, s.offer(2*capacity, 20*second, handler))
 			}
 		})
 	}
@@ -116,7 +116,7 @@ func TestFloodedDatabaseRecovers(t *testing.T) {
 			s.offer(before, 3*second, handler)
 			s.burst(10*capacity, handler)
 			s.offer(4*capacity, 20*second, handler)
-			s.expect(10*capacity/3, s.offer(4*capacity, 10*second, handler))
+			s.expect(10*capacity/2, s.offer(4*capacity, 10*second, handler))
 		})
 	}
 }
