@@ -66,11 +66,13 @@ func TestClientAdaptsWithinAMinuteWhenTheLatencyRises(t *testing.T) {
 		rate, burst int
 	}{
 		"to 800 ms under a light load":        {fast(2*ms, 0), 800 * ms, waitsASecond, 20, 0},
-		"to 600 ms with deadlines of 1 s":     {fast(2*ms, 0), 600 * ms, handler, 20, 0},
 		"to 1.5 s without batches":            {smallUnbatched, 1500 * ms, tries, 50, 0},
 		"to 150 ms, long before a burst":      {fast(2*ms, 0), 150 * ms, handler, 1, 200},
 		"to 600 ms while the client is idle":  {fast(2*ms, 0), 600 * ms, handler, 0, 200},
 		"to 100 ms, which looks like a queue": {profile{capacity: 30, latency: 2 * ms}, 100 * ms, handler, 80, 0},
+
+		// A batched call may wait for the statement before its own. It would then miss this deadline under any limit.
+		"to 600 ms with deadlines of 1 s": {profile{latency: 2 * ms, unbatched: true}, 600 * ms, handler, 20, 0},
 	} {
 		simulate(t, name, test.before, func(s *service) {
 			s.offer(max(test.rate, 20), 3*second, test.caller)
