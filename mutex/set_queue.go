@@ -43,6 +43,7 @@ func (s *Set) enqueue(w *waiter) (*waitList, error) {
 	}
 	q.rules.Join(time.Now(), &w.Caller)
 	q.add(w)
+	q.advance() // sends the request, if this caller needs one
 	return &q.waitList, nil
 }
 

@@ -72,7 +72,6 @@ func (l *waitList) add(w *waiter) {
 	if l.nesting.add(w) {
 		l.refuseNested()
 	}
-	l.queue.advance()
 }
 
 // drop removes a caller from the list and from the rules, and returns its waiter.

@@ -49,6 +49,7 @@ func (c *Client) enqueue(name string, w *waiter) (*waitList, error) {
 		q.scheduled = append(q.scheduled, w)
 	}
 	q.add(w)
+	q.advance() // sends the request, if this caller needs one
 	return &q.waitList, nil
 }
 

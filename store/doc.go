@@ -18,7 +18,7 @@
 // free if it has no live row. A store knows nothing about guards, timers or retries. Those are the job of its client.
 //
 // The rules below have names, which comments and test failures cite. Package storetest checks an implementation against them,
-// except for what happens when a statement or its response is lost.
+// except for what happens when a statement or its response is lost. CONTRIBUTING.md lists the steps for adding a store.
 //
 // # Rules for every store
 //

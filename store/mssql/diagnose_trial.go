@@ -10,8 +10,8 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/doctor"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
-	"github.com/aaravsoft/leasehold/store/internal/trial"
 )
 
 // tryLocks sends every statement of the store. Besides the steps that all stores share, it has one for each statement that
@@ -21,7 +21,7 @@ func (s *Store) tryLocks(ctx context.Context) []store.Finding {
 		return []store.Finding{servererr.FailedCheck("locks", err)}
 	}
 	earlier := s.pool.rejectedHint.Load()
-	findings := trial.Target{Store: s.forTrial(s.operations), Batched: s.forTrial(s.alwaysBatched()), InTx: s.pool.InTx, More: []trial.Step{
+	findings := doctor.Target{Store: s.forTrial(s.operations), Batched: s.forTrial(s.alwaysBatched()), InTx: s.pool.InTx, More: []doctor.Step{
 		{Check: "next waiter", Proves: "its row is written and updated", Batches: true, Try: tryNextWaiter},
 		{Check: "polling", Proves: "a waiter sees which names are free, singly and in batches", Try: s.tryPolling},
 		{Check: "confirmation", Proves: "the read for replicas finds a lock on this server", Try: s.tryConfirmation},
@@ -52,7 +52,7 @@ func (o operations) alwaysBatched() operations {
 	}
 }
 
-func tryNextWaiter(ctx context.Context, scratch *trial.Scratch) error {
+func tryNextWaiter(ctx context.Context, scratch *doctor.Scratch) error {
 	s, next := scratch.Store.(*Store), scratch.Claim()
 	row, err := s.nexts.Do(ctx, lineUpdate{nextWaiter: next.Place(), owner: next.Owner, at: time.Now(), lasts: next.TTL})
 	if err != nil {
@@ -66,7 +66,7 @@ func tryNextWaiter(ctx context.Context, scratch *trial.Scratch) error {
 	return err
 }
 
-func (s *Store) tryPolling(ctx context.Context, scratch *trial.Scratch) error {
+func (s *Store) tryPolling(ctx context.Context, scratch *doctor.Scratch) error {
 	if _, err := scratch.Grant(ctx, scratch.Claim()); err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (s *Store) tryPolling(ctx context.Context, scratch *trial.Scratch) error {
 	return nil
 }
 
-func (s *Store) tryConfirmation(ctx context.Context, scratch *trial.Scratch) error {
+func (s *Store) tryConfirmation(ctx context.Context, scratch *doctor.Scratch) error {
 	grant, err := scratch.Grant(ctx, scratch.Claim())
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func (s *Store) tryConfirmation(ctx context.Context, scratch *trial.Scratch) err
 }
 
 // tryScans sends the statements that are not limited to given names. The sweep may delete no row.
-func (s *Store) tryScans(ctx context.Context, _ *trial.Scratch) error {
+func (s *Store) tryScans(ctx context.Context, _ *doctor.Scratch) error {
 	// A lock timeout means that the statement runs, and has met a row that the application has fenced.
 	if _, _, err := s.page(ctx, "", ""); err != nil && !timedOut(err) {
 		return err

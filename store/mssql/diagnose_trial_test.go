@@ -117,7 +117,7 @@ func TestDistantServerIsNoProblem(t *testing.T) {
 	pace.Long(t)
 	withTable(t, func(t *testing.T, sim *mssqlsim.Server, s *Store) {
 		sim.Wire.Inject(tds.Fault{Place: tds.AtReply, Effect: tds.Delay(300 * time.Millisecond)})
-		// Package trial tests deadlines. Here, one that ended during the fence would stop the fake clock for good, because
+		// Package doctor tests deadlines. Here, one that ended during the fence would stop the fake clock for good, because
 		// database/sql then waits for a mutex until the delayed reply has arrived.
 		assert.Empty(t, problems(s.Diagnose(t.Context())))
 	})

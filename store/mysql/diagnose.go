@@ -12,9 +12,9 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/doctor"
 	"github.com/aaravsoft/leasehold/store/internal/server"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
-	"github.com/aaravsoft/leasehold/store/internal/trial"
 )
 
 const (
@@ -46,7 +46,7 @@ const (
 // need, with scratch names whose rows expire within about 30 seconds. It writes nothing if an earlier check has found a
 // problem, or if the server could be a replica.
 func (s *Store) Diagnose(ctx context.Context) []store.Finding {
-	return s.server.Diagnose(ctx, diagnosed{s}, server.Checks{Role: s.diagnoseRole, Trial: trial.Target{Store: s, InTx: s.pool.InTx}.Run})
+	return s.server.Diagnose(ctx, diagnosed{s}, server.Checks{Role: s.diagnoseRole, Trial: doctor.Target{Store: s, InTx: s.pool.InTx}.Run})
 }
 
 // DiagnoseReadOnly checks the connection, encryption, the table, the permissions, the settings of the server, its free

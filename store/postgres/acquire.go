@@ -15,7 +15,7 @@ import (
 )
 
 // startAcquire is the nonblocking form of [Store.Acquire], and the way by which an uncontended Lock enters the store (see
-// [batch.NewStarter]). It sends [insertSQL] for a claim that waits, and otherwise [grantSQL].
+// [batch.NewStarter]). It sends [insertSQL] for a Lock, and [grantSQL] for a TryLock.
 func (s *Store) startAcquire(c *call.Acquisition) {
 	s.queues.first(c.Claims[0]).Start(c, c.Claims[0], func(a attempt, err error) {
 		if err == nil && a.state == "granted" {

@@ -13,8 +13,8 @@ import (
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
+	"github.com/aaravsoft/leasehold/store/internal/doctor"
 	"github.com/aaravsoft/leasehold/store/internal/server"
-	"github.com/aaravsoft/leasehold/store/internal/trial"
 )
 
 const (
@@ -54,7 +54,7 @@ UNION ALL SELECT 'USAGE of the sequence of tokens' WHERE NOT has_sequence_privil
 // problem, or if the server could be a replica.
 func (s *Store) Diagnose(ctx context.Context) []store.Finding {
 	s.pool.requirePrimary()
-	return s.server.Diagnose(ctx, diagnosed{s}, server.Checks{Role: s.diagnoseRole, Trial: trial.Target{Store: s, InTx: s.pool.inTx}.Run})
+	return s.server.Diagnose(ctx, diagnosed{s}, server.Checks{Role: s.diagnoseRole, Trial: doctor.Target{Store: s, InTx: s.pool.inTx}.Run})
 }
 
 // DiagnoseReadOnly checks the connection, encryption, the table, the permissions, the settings of the server, its free
@@ -65,7 +65,7 @@ func (s *Store) DiagnoseReadOnly(ctx context.Context) []store.Finding {
 	return s.server.Diagnose(ctx, diagnosed{s}, server.Checks{Role: s.diagnoseRole})
 }
 
-// inTx implements [trial.Target.InTx].
+// inTx implements [doctor.Target.InTx].
 func (p *pool) inTx(ctx context.Context, f func(tx any) error) error {
 	tx, err := p.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
 	if err != nil {

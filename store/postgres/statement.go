@@ -78,6 +78,21 @@ const renewSQL = batchSQL + `renewed AS (
 SELECT n, 'done', now, {columns}, false FROM renewed, clock
 UNION ALL SELECT n, 'lost', now, {columns}, false FROM locked, clock WHERE expires <= now` + restSQL
 
+// deleteSQL handles the common case of releaseSQL at two thirds of the cost. A claim is missing from the result if its
+// row is locked or has another owner.
+//
+// If xmax is zero, no session has locked or changed the row, so the statement need not check for a lock. If a session
+// does so just before the DELETE, the DELETE waits for at most $4, and checks the row again.
+const deleteSQL = `DELETE FROM {table} AS l USING (
+	SELECT now, generate_subscripts($1::text[], 1)::bigint, unnest($1::text[]), unnest($2::text[]), unnest($3::text[])
+	FROM (SELECT clock_timestamp() AS now, set_config('lock_timeout', $4, true), ` + durableIfNeeded + `) AS clock
+) AS c (now, n, wanted, claimant, waiter_row)
+WHERE l.name = ANY (ARRAY[c.wanted]) AND l.owner = ANY (ARRAY[c.claimant])
+	AND (l.xmax = 0 OR (SELECT true FROM {table} AS k WHERE k.name = c.wanted AND k.owner = l.owner FOR UPDATE SKIP LOCKED))
+RETURNING c.n, CASE WHEN l.expires > c.now THEN 'done' ELSE 'lost' END, c.now, {columns of l}, (SELECT own FROM (
+	SELECT p.owner = l.owner AS own, CASE WHEN $5 <> '' THEN pg_notify($5, l.name) END FROM {table} AS p WHERE p.name = ` + waiterRowSQL + ` AND p.expires > c.now
+) AS p) IS TRUE`
+
 // releaseSQL deletes the claims' rows. $3 holds the names of the next-waiter rows that the server cannot derive. The
 // last column says whether the claim's owner still has the next-waiter row.
 //

@@ -9,17 +9,17 @@ import (
 	driver "modernc.org/sqlite"
 
 	"github.com/aaravsoft/leasehold/store"
-	"github.com/aaravsoft/leasehold/store/internal/trial"
+	"github.com/aaravsoft/leasehold/store/internal/doctor"
 )
 
 // Diagnose implements [store.Diagnoser]. After the checks of [Store.DiagnoseReadOnly], it tries everything that locks
 // need, with scratch names whose rows expire within about 30 seconds. It writes nothing if an earlier check has found a
 // problem.
 func (s *Store) Diagnose(ctx context.Context) []store.Finding {
-	return trial.IfHealthy(s.DiagnoseReadOnly(ctx), func() []store.Finding { return trial.Target{Store: s, InTx: s.inTx}.Run(ctx) })
+	return doctor.IfHealthy(s.DiagnoseReadOnly(ctx), func() []store.Finding { return doctor.Target{Store: s, InTx: s.inTx}.Run(ctx) })
 }
 
-// inTx implements [trial.Target.InTx]. It opens the file in the way that [Store.Fence] asks of the application.
+// inTx implements [doctor.Target.InTx]. It opens the file in the way that [Store.Fence] asks of the application.
 func (s *Store) inTx(ctx context.Context, f func(tx any) error) error {
 	connector, err := driver.NewConnector(fileURI(s.path) + "&_txlock=immediate&_pragma=busy_timeout(5000)")
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/doctor"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
-	"github.com/aaravsoft/leasehold/store/internal/trial"
 )
 
 // ErrNotChecked is wrapped by an error of [Primary.Missing] if the server cannot report permissions. That is not a
@@ -75,15 +75,15 @@ func (s *Server) Diagnose(ctx context.Context, st Store, checks Checks) []store.
 		return list
 	}
 	// The trial comes last, because a commit on the wrong node can stop its replication, or keep it from rejoining.
-	return trial.IfHealthy(list, func() []store.Finding {
+	return doctor.IfHealthy(list, func() []store.Finding {
 		const remedy = "check again on the working primary; if this is it, try a lock with leasehold run"
 		switch {
 		case unidentified != nil:
 			return []store.Finding{servererr.FailedCheck("locks", unidentified)}
 		case len(role) > 0 || inUse.Role != hosts.Primary:
-			return []store.Finding{trial.Skipped("this server could be a replica, or outside its cluster", remedy)}
+			return []store.Finding{doctor.Skipped("this server could be a replica, or outside its cluster", remedy)}
 		case inUse.Quorum == hosts.LacksQuorum:
-			return []store.Finding{trial.Skipped("commits would wait for standbys that are not connected", remedy)}
+			return []store.Finding{doctor.Skipped("commits would wait for standbys that are not connected", remedy)}
 		}
 		return checks.Trial(ctx)
 	})

@@ -1,4 +1,4 @@
-package trial_test
+package doctor_test
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/store"
-	"github.com/aaravsoft/leasehold/store/internal/trial"
+	"github.com/aaravsoft/leasehold/store/internal/doctor"
 	"github.com/aaravsoft/leasehold/store/memory"
 )
 
@@ -95,7 +95,7 @@ func run(t *testing.T, st flawed) map[string]store.Finding {
 	byCheck := map[string]store.Finding{}
 	synctest.Test(t, func(t *testing.T) {
 		st.Store = memory.New()
-		target := trial.Target{Store: st, InTx: func(_ context.Context, f func(any) error) error { return f(nil) }}
+		target := doctor.Target{Store: st, InTx: func(_ context.Context, f func(any) error) error { return f(nil) }}
 		for _, f := range target.Run(t.Context()) {
 			byCheck[f.Check] = f
 		}
@@ -127,12 +127,12 @@ func TestSlowStoreIsNoProblem(t *testing.T) {
 
 func TestDeadlineOfTheCallerIsNoProblemOnceAGrantHasWorked(t *testing.T) {
 	const latency = 100 * time.Millisecond
-	last := func(latency, limit time.Duration, more ...trial.Step) (f store.Finding) {
+	last := func(latency, limit time.Duration, more ...doctor.Step) (f store.Finding) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			defer cancel()
 			st := flawed{Store: memory.New(), latency: latency}
-			found := trial.Target{Store: st, InTx: func(_ context.Context, f func(any) error) error { return f(nil) }, More: more}.Run(ctx)
+			found := doctor.Target{Store: st, InTx: func(_ context.Context, f func(any) error) error { return f(nil) }, More: more}.Run(ctx)
 			f = found[len(found)-1]
 		})
 		return f
@@ -143,11 +143,11 @@ func TestDeadlineOfTheCallerIsNoProblemOnceAGrantHasWorked(t *testing.T) {
 		require.Contains(t, f.Found, "not proved")
 	}
 	assert.True(t, last(latency, latency/2).Problem, "not even a grant has worked")
-	assert.True(t, last(0, time.Hour, trial.Step{Try: func(ctx context.Context, _ *trial.Scratch) error {
+	assert.True(t, last(0, time.Hour, doctor.Step{Try: func(ctx context.Context, _ *doctor.Scratch) error {
 		<-ctx.Done()
 		return &store.UnavailableError{Err: ctx.Err()}
 	}}).Problem, "a step hangs")
-	assert.False(t, last(0, 20*time.Second, trial.Step{Try: func(ctx context.Context, _ *trial.Scratch) error {
+	assert.False(t, last(0, 20*time.Second, doctor.Step{Try: func(ctx context.Context, _ *doctor.Scratch) error {
 		<-ctx.Done()
 		return &store.HeldError{}
 	}}).Problem, "the deadline interrupts the write of a next-waiter row")

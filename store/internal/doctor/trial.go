@@ -1,10 +1,11 @@
-// Package trial proves that locks work on a database, by using them. It is the part of doctor that writes.
+// Package doctor proves that locks work on a database, by using them. Such a trial is the part of Diagnose and of
+// "leasehold doctor" that writes.
 //
 // Each [Step] tries one capability and checks the results. It runs first for one name, and then for several names at
 // once, so that the store sends both its single and its batched statements.
 //
 // All names have a random part. A trial therefore meets neither the application's locks nor those of another trial.
-package trial
+package doctor
 
 import (
 	"cmp"

@@ -1,0 +1,49 @@
+package mssql
+
+import (
+	"context"
+
+	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
+)
+
+// operations holds the calls that can be batched.
+type operations struct {
+	grants, turns, handoffs *sqlpool.Operation[store.Claim, attempt]
+	nexts, laters           *sqlpool.Operation[lineUpdate, resultRow]
+	releases                *sqlpool.Operation[store.Claim, deletion]
+	finishes                *sqlpool.Operation[store.Claim, resultRow]
+}
+
+func newOperations(p *pool, sql *statements) operations {
+	claim := func(c store.Claim) store.Claim { return c }
+	return operations{
+		grants:   newOperation(p, "acquire", sqlpool.Ordinary, claim, sql.acquireOne, acquireMany),
+		turns:    newOperation(p, "acquire", sqlpool.Ordinary, claim, sql.turnOne, acquireMany),
+		handoffs: newOperation(p, "acquire", sqlpool.Releasing, claim, sql.handoffOne, handoffMany), // an Unlock waits for it
+		nexts:    newOperation(p, "wait in line", sqlpool.Ordinary, lineUpdate.claim, sql.nextOne, nextMany),
+		laters:   newOperation(p, "wait in line", sqlpool.Ordinary, lineUpdate.claim, sql.laterOne, laterMany),
+		releases: newOperation(p, "release", sqlpool.Releasing, claim, sql.releaseOne, releaseMany),
+		finishes: newOperation(p, "finish", sqlpool.Releasing, claim, sql.finishOne, finishMany),
+	}
+}
+
+// newOperation returns an operation for requests of type R. claim returns the strings of a request as a claim. one
+// builds the statement for a single request, and many builds the batched statement, which needs the collation of the
+// names.
+func newOperation[R, A any](p *pool, op string, priority sqlpool.Priority,
+	claim func(R) store.Claim, one func(R) sqlpool.Exchange[A], many func(*batches, []R) sqlpool.Exchange[A],
+) *sqlpool.Operation[R, A] {
+	return sqlpool.NewOperation(p.Pool, sqlpool.Statements[R, A]{
+		Op: op, Priority: priority, One: one,
+		Name: func(r R) string { return claim(r).Name },
+		Many: func(requests []R) sqlpool.Exchange[A] { return many(p.batches.Load(), requests) },
+		Prepare: func(ctx context.Context) error {
+			_, err := p.texts(ctx, priority)
+			return err
+		},
+		// A lone caller is sent on its own while the collation is unknown, so that a program that takes one lock does
+		// not pay a round trip to read it.
+		Apart: func(r R, lone bool) bool { return lone && p.batches.Load() == nil || !p.fitsJSON(claim(r)) },
+	})
+}
