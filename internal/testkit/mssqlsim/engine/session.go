@@ -106,12 +106,6 @@ func (n *Node) Login(login Login) (*Session, error) {
 	return s, nil
 }
 
-// ID returns @@SPID.
-func (s *Session) ID() uint64 { return s.id }
-
-// InTransaction reports whether a BEGIN TRANSACTION is still open.
-func (s *Session) InTransaction() bool { return s.tx != nil }
-
 // Reset implements sp_reset_connection. It rolls back, releases all locks and restores the settings, except for the
 // isolation level.
 func (s *Session) Reset() {

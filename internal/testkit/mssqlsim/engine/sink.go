@@ -25,8 +25,6 @@ const (
 	CommandDelete  Command = 0xC4
 	CommandUpdate  Command = 0xC5
 	CommandExecute Command = 0xE0
-	CommandBegin   Command = 0xD4
-	CommandEndTran Command = 0xD5
 )
 
 // TransactionChange is an event in a session's transaction, with the number that the wire protocol uses.

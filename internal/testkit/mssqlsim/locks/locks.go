@@ -219,16 +219,6 @@ func (m *Manager) Count() (holds, waits int) {
 	return holds, waits
 }
 
-// Waiting returns the number of requests that wait for the resource.
-func (m *Manager) Waiting(resource Resource) int {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if q := m.queues[resource]; q != nil {
-		return len(q.waits)
-	}
-	return 0
-}
-
 // Excludes reports whether the session has an exclusive lock on any resource of a space.
 func (s *Session) Excludes(space string) bool {
 	s.manager.mu.Lock()

@@ -97,13 +97,6 @@ func (d *Database) LastRowVersion() uint64 {
 	return d.rowVersion
 }
 
-// SetRowVersion moves the counter forward or back, as a restart or a restore does.
-func (d *Database) SetRowVersion(v uint64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.rowVersion = v
-}
-
 // RowVersionBytes converts a value of the counter for storing in a column.
 func RowVersionBytes(v uint64) []byte { return binary.BigEndian.AppendUint64(nil, v) }
 
