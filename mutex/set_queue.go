@@ -10,7 +10,6 @@ import (
 	"github.com/aaravsoft/leasehold/mutex/internal/limiter"
 	"github.com/aaravsoft/leasehold/mutex/internal/queue"
 	"github.com/aaravsoft/leasehold/store"
-	"github.com/aaravsoft/leasehold/store/breaker"
 )
 
 // setQueue is to a [Set] what [nameQueue] is to a single name: it sends the requests that its rules ask for. Unlike a
@@ -127,7 +126,7 @@ func (q *setQueue) survey(ctx context.Context, r limiter.Call) {
 	c, found, timing := q.client, store.Survey{Free: q.set.names}, q.client.cfg.timing(q.client.cfg.TTL)
 	var err error
 	if c.surveyor != nil {
-		found, err = c.calls.Survey(ctx, max(timing.callTimeout(), minSurveyLimit), guardedSurveyor{c.surveyor, c.breaker}, q.set.names)
+		found, err = call.Read(ctx, c.calls, "survey", max(timing.callTimeout(), minSurveyLimit), q.readNames)
 	}
 	if err != nil && ctx.Err() == nil {
 		c.events.emit(evRefused, Event{Name: q.name, Err: err})
@@ -167,18 +166,14 @@ func (q *setQueue) asksAs(row store.Lease) bool {
 	return t != nil && t.Claim().Owner == row.Owner
 }
 
-// guardedSurveyor sends bulk reads through the circuit breaker, if there is one.
-type guardedSurveyor struct {
-	store.Surveyor
-	breaker *breaker.Store
-}
-
-func (s guardedSurveyor) Survey(ctx context.Context, names []string) (found store.Survey, err error) {
-	if s.breaker == nil {
-		return s.Surveyor.Survey(ctx, names)
+// readNames sends the bulk read, through the circuit breaker if there is one.
+func (q *setQueue) readNames(ctx context.Context) (found store.Survey, err error) {
+	c := q.client
+	if c.breaker == nil {
+		return c.surveyor.Survey(ctx, q.set.names)
 	}
-	err = s.breaker.Read(ctx, func() (err error) {
-		found, err = s.Surveyor.Survey(ctx, names)
+	err = c.breaker.Read(ctx, func() (err error) {
+		found, err = c.surveyor.Survey(ctx, q.set.names)
 		return err
 	})
 	return found, err

@@ -97,15 +97,15 @@ func (c *Calls) Finish(
 	return newBatch("release", &c.releases, []store.Claim{claim}, func(call *Batch) { call.Run(finish) }).wait(ctx, timeout, late)
 }
 
-// Survey calls a store's Survey, and waits for at most timeout. A late result is dropped. Reads count as a kind of their
-// own, so they never delay a held lock, and a successful read does not hide that acquisitions hang.
-func (c *Calls) Survey(ctx context.Context, timeout time.Duration, st store.Surveyor, names []string) (store.Survey, error) {
-	return run(ctx, &c.reads, "survey", timeout, func(ctx context.Context) (store.Survey, error) { return st.Survey(ctx, names) })
+// Read is like [Do], for a function that only reads. Reads count as a kind of their own, so that a successful read does not
+// hide that acquisitions hang.
+func Read[T any](ctx context.Context, c *Calls, op string, timeout time.Duration, f func(context.Context) (T, error)) (T, error) {
+	return run(ctx, &c.reads, op, timeout, f)
 }
 
-// Get is like [Calls.Survey], for a store's Get.
+// Get calls a store's Get as a [Read].
 func (c *Calls) Get(ctx context.Context, timeout time.Duration, st store.Inspector, name string) (store.Lease, error) {
-	return run(ctx, &c.reads, "get", timeout, func(ctx context.Context) (store.Lease, error) { return st.Get(ctx, name) })
+	return Read(ctx, c, "get", timeout, func(ctx context.Context) (store.Lease, error) { return st.Get(ctx, name) })
 }
 
 // Do calls f, which may use the store several times, and waits for at most timeout. A late result is dropped. The call
