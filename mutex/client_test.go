@@ -3,6 +3,8 @@ package mutex
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -82,7 +84,13 @@ func TestNothingIsLeft(t *testing.T) {
 }
 
 func TestCallersThatLeaveAreForgotten(t *testing.T) {
-	for kind, lock := range nameAndSet {
+	locks := maps.Clone(nameAndSet)
+	for _, n := range []int{3, 20} { // the client waits differently for large sets
+		locks[fmt.Sprint(n, " slots")] = func(ctx context.Context, c *Client, opts ...Option) (*Guard, error) {
+			return c.Counted("job", n).Lock(ctx, opts...)
+		}
+	}
+	for kind, lock := range locks {
 		for name, fault := range map[string]faultstore.Fault{
 			"around the grant":      {Ops: faultstore.Acquire, Delay: 10 * time.Millisecond},
 			"while a request hangs": {Ops: faultstore.Acquire, HangAfter: true},
@@ -104,7 +112,9 @@ func TestCallersThatLeaveAreForgotten(t *testing.T) {
 		}
 		bubble(t, kind+", because of Close", func(t *testing.T) {
 			r := newRig(t)
-			c, other := r.client(Config{}), mustLock(t, r.healthy(Config{}), "job")
+			c := r.client(Config{})
+			other, err := r.healthy(Config{}).LockAll(t.Context(), c.Counted("job", 20).names)
+			require.NoError(t, err)
 			go func() {
 				_, err := lock(t.Context(), c)
 				assert.ErrorIs(t, err, ErrClosed)
@@ -127,6 +137,24 @@ func TestCallersThatLeaveAreForgotten(t *testing.T) {
 			requireIdle(t, c)
 		})
 	}
+}
+
+func TestOverloadLeavesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(Config{})
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Delay: 900 * time.Millisecond})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		const callers = 1500
+		for n := range callers {
+			go func() { _ = c.Do(ctx, fmt.Sprint(n), func(context.Context) error { return nil }) }()
+		}
+		synctest.Wait()
+		require.Less(t, r.faults.Calls(faultstore.Acquire), callers, "the others wait in the limiter")
+		time.Sleep(time.Minute)
+		requireIdle(t, c)
+	})
 }
 
 func TestStoreGetsOneBreakerUnlessNoBreakerIsSet(t *testing.T) {

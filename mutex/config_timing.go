@@ -20,7 +20,7 @@ type timing struct {
 // trust returns the length of the trust window: how long a lock is trusted after a successful request was sent.
 func (t timing) trust() time.Duration { return t.ttl - t.margin }
 
-// callTimeout returns the timeout for one call to the store. Three attempts fit into the trust window.
+// callTimeout returns the timeout for one call to the store. Three calls fit into the trust window.
 func (t timing) callTimeout() time.Duration { return limits.Call(t.trust()) }
 
 // maxConfirm returns the upper limit for confirm.

@@ -42,7 +42,8 @@ func (at *attempt) start() {
 	at.stop = at.tracker.StartAcquire(at.waits && at.client.nextWaiters, at.waited, at.responded)
 }
 
-// cancel ends the attempt early, because no caller waits for it any more. It is called with Client.mu held.
+// cancel ends the attempt early, because it is overdue or no caller waits for it any more. It is called with Client.mu
+// held.
 func (at *attempt) cancel() {
 	at.canceled = true
 	at.stop()
@@ -109,7 +110,7 @@ func (at *attempt) awaitReplicas(ctx context.Context, res ownership.Result) owne
 	return res
 }
 
-// finish reports a failure to the hooks, and gives the final result to the queue: see [nameQueue.attempted].
+// finish reports a failure to the hooks, and gives the final result to the [nameQueue] or the [setQueue].
 func (at *attempt) finish(res ownership.Result) {
 	c := at.client
 	defer c.tasks.done()

@@ -132,7 +132,7 @@ func (s *Store) ofClaims(ctx context.Context, t *text, claims []store.Claim, som
 }
 
 // startRelease is the nonblocking form of [Store.Release], for the single claim of an Unlock. It sends [releaseSQL], or
-// [releaseManySQL] together with concurrent calls.
+// [releaseManySQL] if several calls share a batch.
 func (s *Store) startRelease(c *call.Batch) {
 	resume := func(ctx context.Context, c store.Claim, d deletion, err error) ([]store.Result, error) {
 		return sqlpool.Results([]store.Result{s.resumeRelease(ctx, c, d, err)}, []int{0})

@@ -17,7 +17,7 @@ import (
 // [batch.NewStarter]). Its statements are in [tx.acquire].
 func (s *Store) startAcquire(c *call.Acquisition) {
 	s.grants.Start(c, s.acquireStep(c.Claims[0]), func(r *store.Result, err error) {
-		if r != nil && r.Err == nil {
+		if err == nil && r != nil && r.Err == nil {
 			c.Succeed(r.Lease)
 		} else {
 			batch.Resume(c, s.resumeAcquire, r, err)
@@ -105,7 +105,7 @@ func (s *Store) Renew(ctx context.Context, claims []store.Claim) ([]store.Result
 func (s *Store) startRelease(c *call.Batch) {
 	q, _ := s.releaseQueue(c.Claims)
 	q.Start(c, releaseStep(c.Claims[0]), func(r *store.Result, err error) {
-		if r != nil && r.Err == nil {
+		if err == nil && r != nil && r.Err == nil {
 			c.Succeed([]store.Result{*r})
 		} else {
 			batch.Resume(c, s.resumeRelease, r, err)

@@ -238,7 +238,7 @@ func (l *limit) conclude(now time.Time, rate float64, took time.Duration) {
 func (l *limit) measure(now time.Time, took time.Duration, calls int) {
 	wasQueue := l.baseline > 0 && l.draining(now) && took < l.previous*2/3
 	if wasQueue && took > l.normal() { // the rest may be a queue too, or a slower network, so the drain continues
-		l.previous = took // If the next response is no quicker, the rest is the network.
+		l.previous = took // If the next response is no faster, the remaining latency comes from the network.
 		return
 	}
 	if took > l.baseline*5/4 && !wasQueue {

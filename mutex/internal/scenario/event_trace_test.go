@@ -138,7 +138,7 @@ func TestTracer(t *testing.T) {
 		r := newRig(t)
 		c, tr := r.traced(three())
 		tr.before["HoldEnd"] = func() { time.Sleep(time.Second) }
-		const locks = 1100 // more than the client queues of other events
+		const locks = 1100 // more than maxQueued in package mutex
 		for range locks {
 			require.NoError(t, mustLock(t, c, "job").Unlock())
 		}

@@ -1,5 +1,5 @@
 // Package scenario_test tests package mutex through its public API. Its files have the same prefixes as those of that
-// package, which keeps only the tests that need its internals.
+// package, which keeps the tests that need its internals.
 package scenario_test
 
 import (
