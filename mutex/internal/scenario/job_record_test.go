@@ -170,11 +170,16 @@ func TestCloseWritesTheOutcomesOrReportsThem(t *testing.T) {
 
 	bubble(t, "they were given up in an outage, which they have not made worse", func(t *testing.T) {
 		r := newRig(t)
-		var writes atomic.Int32
-		c := r.on(badRecords{r.mem, func(context.Context) error { writes.Add(1); return downError(errors.New("refused")) }}, three())
+		var retries atomic.Int32
+		c := r.on(badRecords{r.mem, func(context.Context) error {
+			if r.at() > 0 { // at the start, the scheduler decides how many first attempts begin before one has failed
+				retries.Add(1)
+			}
+			return downError(errors.New("refused"))
+		}}, three())
 		runAll(t, c)
 		time.Sleep(time.Minute)
-		assert.Less(t, writes.Load(), int32(150))
+		assert.Less(t, retries.Load(), int32(110), "all records share one backoff, which averages 750 ms")
 		time.Sleep(time.Hour)
 		assert.Empty(t, history(t, c, "job 7"))
 		assert.ErrorContains(t, closeWithin(c, time.Second), "the history lacks the outcome of 600 run(s)")
