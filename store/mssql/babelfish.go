@@ -10,7 +10,7 @@ import (
 
 	mssqldb "github.com/microsoft/go-mssqldb"
 
-	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 )
 
 // variant holds the differences between SQL Server and Babelfish. The zero value is safe to use as long as the server
@@ -58,7 +58,7 @@ func (p *pool) variant() variant {
 // two seconds of CPU time. A process that polls such a server should not call [Store.CloseIdleConnections] between its
 // attempts. The first call takes a round trip. If that fails, the result is false.
 func (s *Store) ReconnectIsExpensive(ctx context.Context) bool {
-	texts, err := s.pool.texts(ctx, sqlpool.Ordinary)
+	texts, err := s.pool.texts(ctx, budget.Ordinary)
 	return err == nil && texts.variant.compilesAnew
 }
 

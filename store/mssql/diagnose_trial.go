@@ -10,6 +10,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/doctor"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
@@ -17,7 +18,7 @@ import (
 // tryLocks sends every statement of the store. Besides the steps that all stores share, it has one for each statement that
 // they do not reach, or whose errors the store ignores.
 func (s *Store) tryLocks(ctx context.Context) []store.Finding {
-	if _, err := s.pool.texts(ctx, sqlpool.Ordinary); err != nil {
+	if _, err := s.pool.texts(ctx, budget.Ordinary); err != nil {
 		return []store.Finding{servererr.FailedCheck("locks", err)}
 	}
 	earlier := s.pool.rejectedHint.Load()

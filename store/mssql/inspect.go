@@ -12,6 +12,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/inspect"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
@@ -170,7 +171,7 @@ func (s *Store) Survey(ctx context.Context, names []string) (store.Survey, error
 	if err := store.ValidateSurvey(names); err != nil || len(names) == 0 {
 		return store.Survey{}, err
 	}
-	texts, err := s.pool.texts(ctx, sqlpool.Ordinary)
+	texts, err := s.pool.texts(ctx, budget.Ordinary)
 	if err != nil {
 		return store.Survey{}, err
 	}
@@ -240,7 +241,7 @@ func (s *Store) freeNames(ctx context.Context, names []string) (free []string, _
 			return nil
 		}
 	}
-	texts, err := s.pool.texts(ctx, sqlpool.Ordinary)
+	texts, err := s.pool.texts(ctx, budget.Ordinary)
 	if err != nil {
 		return nil, err
 	}

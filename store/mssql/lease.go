@@ -9,6 +9,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 
@@ -49,7 +50,7 @@ func (s *Store) Renew(ctx context.Context, claims []store.Claim) (results []stor
 
 // renew renews one lease, and waits if its row is locked.
 func (s *Store) renew(ctx context.Context, c store.Claim) store.Result {
-	row, err := s.ask(ctx, sqlpool.Call{Op: "renew", Priority: sqlpool.Renewing, Frequent: true, SQL: s.sql.renew.within(lockWait(c.TTL)),
+	row, err := s.ask(ctx, sqlpool.Call{Op: "renew", Priority: budget.Renewing, Frequent: true, SQL: s.sql.renew.within(lockWait(c.TTL)),
 		Args: []any{nvarchar(c.Name), nvarchar(c.Owner), c.TTL.Milliseconds()}})
 	if err != nil {
 		return store.Result{Err: err}
@@ -73,7 +74,7 @@ func (a *resultRow) renewed(c store.Claim) store.Result {
 // renewMany renews the claims with the indexes in some, in at most two round trips. It returns the indexes that still
 // have no result, which happens if a row is locked on a server that ignores READPAST.
 func (s *Store) renewMany(ctx context.Context, claims []store.Claim, some []int, results []store.Result) (left []int, err error) {
-	texts, err := s.pool.texts(ctx, sqlpool.Renewing)
+	texts, err := s.pool.texts(ctx, budget.Renewing)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +116,7 @@ func (s *Store) ofClaims(ctx context.Context, t *text, claims []store.Claim, som
 		c := claims[some[n]]
 		return jsonClaim{Name: c.Name, Owner: c.Owner, Milliseconds: c.TTL.Milliseconds()}
 	})
-	return s.pool.Query(ctx, sqlpool.Call{Op: "renew", Priority: sqlpool.Renewing, SQL: t.within(lockWait(shortest)), Args: append([]any{parameter}, more...)},
+	return s.pool.Query(ctx, sqlpool.Call{Op: "renew", Priority: budget.Renewing, SQL: t.within(lockWait(shortest)), Args: append([]any{parameter}, more...)},
 		func() {
 			for _, i := range some {
 				results[i] = store.Result{}
@@ -182,7 +183,7 @@ func (s *Store) resumeRelease(ctx context.Context, c store.Claim, d deletion, er
 	if err != nil || d.deleted {
 		return store.Result{Err: err}
 	}
-	row, err := s.ask(ctx, sqlpool.Call{Op: "release", Priority: sqlpool.Releasing, SQL: s.sql.get.within(longestWait), Args: []any{nvarchar(c.Name)}})
+	row, err := s.ask(ctx, sqlpool.Call{Op: "release", Priority: budget.Releasing, SQL: s.sql.get.within(longestWait), Args: []any{nvarchar(c.Name)}})
 	switch {
 	case err != nil:
 		return store.Result{Err: err}
@@ -199,7 +200,7 @@ func (s *Store) resumeRelease(ctx context.Context, c store.Claim, d deletion, er
 
 // expel deletes a row of the owner whether or not it is live. statement is a version of expelSQL.
 func (s *Store) expel(ctx context.Context, statement, name, owner string) error {
-	return s.pool.Query(ctx, sqlpool.Call{Op: "release", Priority: sqlpool.Releasing, Frequent: true, SQL: statement, Args: []any{nvarchar(name), nvarchar(owner)}},
+	return s.pool.Query(ctx, sqlpool.Call{Op: "release", Priority: budget.Releasing, Frequent: true, SQL: statement, Args: []any{nvarchar(name), nvarchar(owner)}},
 		func() {}, func(*sql.Rows) error { return nil })
 }
 

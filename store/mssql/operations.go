@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 
@@ -18,20 +19,20 @@ type operations struct {
 func newOperations(p *pool, sql *statements) operations {
 	claim := func(c store.Claim) store.Claim { return c }
 	return operations{
-		grants:   newOperation(p, "acquire", sqlpool.Ordinary, claim, sql.acquireOne, acquireMany),
-		turns:    newOperation(p, "acquire", sqlpool.Ordinary, claim, sql.turnOne, acquireMany),
-		handoffs: newOperation(p, "acquire", sqlpool.Releasing, claim, sql.handoffOne, handoffMany), // an Unlock waits for it
-		nexts:    newOperation(p, "wait in line", sqlpool.Ordinary, lineUpdate.claim, sql.nextOne, nextMany),
-		laters:   newOperation(p, "wait in line", sqlpool.Ordinary, lineUpdate.claim, sql.laterOne, laterMany),
-		releases: newOperation(p, "release", sqlpool.Releasing, claim, sql.releaseOne, releaseMany),
-		finishes: newOperation(p, "finish", sqlpool.Releasing, claim, sql.finishOne, finishMany),
+		grants:   newOperation(p, "acquire", budget.Ordinary, claim, sql.acquireOne, acquireMany),
+		turns:    newOperation(p, "acquire", budget.Ordinary, claim, sql.turnOne, acquireMany),
+		handoffs: newOperation(p, "acquire", budget.Releasing, claim, sql.handoffOne, handoffMany), // an Unlock waits for it
+		nexts:    newOperation(p, "wait in line", budget.Ordinary, lineUpdate.claim, sql.nextOne, nextMany),
+		laters:   newOperation(p, "wait in line", budget.Ordinary, lineUpdate.claim, sql.laterOne, laterMany),
+		releases: newOperation(p, "release", budget.Releasing, claim, sql.releaseOne, releaseMany),
+		finishes: newOperation(p, "finish", budget.Releasing, claim, sql.finishOne, finishMany),
 	}
 }
 
 // newOperation returns an operation for requests of type R. claim returns the strings of a request as a claim. one
 // builds the statement for a single request, and many builds the batched statement, which needs the collation of the
 // names.
-func newOperation[R, A any](p *pool, op string, priority sqlpool.Priority,
+func newOperation[R, A any](p *pool, op string, priority budget.Priority,
 	claim func(R) store.Claim, one func(R) sqlpool.Exchange[A], many func(*batches, []R) sqlpool.Exchange[A],
 ) *sqlpool.Operation[R, A] {
 	return sqlpool.NewOperation(p.Pool, sqlpool.Statements[R, A]{

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 
@@ -75,7 +76,7 @@ func resetIfNeeded(ctx context.Context, conn *sql.Conn, failed bool) error {
 
 // texts returns the batched statements. They depend on the collation of the name column, which the first call reads
 // from the server.
-func (p *pool) texts(ctx context.Context, priority sqlpool.Priority) (*batches, error) {
+func (p *pool) texts(ctx context.Context, priority budget.Priority) (*batches, error) {
 	if b := p.batches.Load(); b != nil && !p.stale.Load() {
 		return b, nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
@@ -35,7 +36,7 @@ func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result
 			entries[n] = entry{name: claims[i].Name, owner: claims[i].Owner, ttl: claims[i].TTL}
 		}
 		attempts, err := hosts.Retry(func() ([]attempt, error) {
-			return s.send(ctx, sqlpool.Call{Op: "renew", Priority: sqlpool.Renewing}, b, entries...)
+			return s.send(ctx, sqlpool.Call{Op: "renew", Priority: budget.Renewing}, b, entries...)
 		})
 		for n, i := range some {
 			if err != nil {

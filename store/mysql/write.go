@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 
@@ -21,7 +22,7 @@ type write struct {
 	due func(entry, attempt) bool
 }
 
-func (s *Store) newWrite(op string, priority sqlpool.Priority, build func(form) string, due func(entry, attempt) bool) *write {
+func (s *Store) newWrite(op string, priority budget.Priority, build func(form) string, due func(entry, attempt) bool) *write {
 	w := &write{skipping: s.table.skipping(build), waiting: s.table.batchText(build), due: due}
 	w.operation = sqlpool.NewOperation(s.pool, sqlpool.Statements[entry, attempt]{
 		Op: op, Priority: priority, Name: func(c entry) string { return c.name },

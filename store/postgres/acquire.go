@@ -120,7 +120,7 @@ func (s *Store) acquireAlone(ctx context.Context, c store.Claim, timeout time.Du
 // sweep deletes some expired rows. Errors do not matter, because a later cleanup will find the same rows.
 func (s *Store) sweep(ctx context.Context) (more bool) {
 	deleted := 0
-	err := s.pool.query(ctx, request{op: "sweep", other: true, cancel: !s.pool.own, planned: true, sql: s.sql.sweep, args: []any{sweep.Rows}},
+	err := s.pool.query(ctx, request{op: "sweep", cancel: !s.pool.own, planned: true, sql: s.sql.sweep, args: []any{sweep.Rows}},
 		func(rows pgx.Rows) error { return rows.Scan(&deleted) })
 	return err == nil && deleted == sweep.Rows
 }

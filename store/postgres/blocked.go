@@ -72,7 +72,7 @@ type locker struct {
 const opBlocked = "look for open transactions"
 
 func (s *Store) findLockers(ctx context.Context, statement string) (lockers []locker, err error) {
-	err = s.pool.query(ctx, request{op: opBlocked, other: true, cancel: true, sql: statement, args: []any{s.table.String()}}, func(rows pgx.Rows) error {
+	err = s.pool.query(ctx, request{op: opBlocked, cancel: true, sql: statement, args: []any{s.table.String()}}, func(rows pgx.Rows) error {
 		var l locker
 		err := rows.Scan(&l.ID, &l.User, &l.Program, &l.Host, &l.State, &l.transaction, &l.wholeTable)
 		lockers = append(lockers, l)

@@ -13,6 +13,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/database/secret"
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/server"
 )
 
@@ -78,7 +79,10 @@ func (n node) Look(ctx context.Context, leases []store.Lease, grants bool) (serv
 	l := server.Look{Expires: make([]time.Time, len(leases))}
 	names := column(leases, func(l store.Lease) string { return l.Name })
 	owners := column(leases, func(l store.Lease) string { return l.Owner })
-	c := request{op: "confirm", other: grants, cancel: true, planned: true, sql: n.look, args: []any{names, owners}}
+	c := request{op: "confirm", cancel: true, planned: true, sql: n.look, args: []any{names, owners}}
+	if !grants {
+		c.priority = budget.Renewing
+	}
 	err := n.pool.query(ctx, c, func(rows pgx.Rows) error {
 		var ordinal int
 		var started time.Time

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
@@ -15,11 +16,11 @@ func (p *pool) take(ctx context.Context, c request) (*pgxpool.Conn, error) {
 	switch {
 	case !p.own || p.replica:
 		return p.Acquire(ctx)
-	case !c.release && !c.other: // a renewal would starve in the driver's pool, because waiting calls get freed connections first
+	case c.priority == budget.Renewing: // a renewal would starve in the driver's pool, because waiting calls get freed connections first
 		return p.waiters.wait(ctx, p.waiters.renewals)
 	case p.Stat().IdleConns() > 0:
 		return p.Acquire(ctx)
-	case c.other:
+	case c.priority == budget.Ordinary:
 		return p.waiters.wait(ctx, p.waiters.others)
 	}
 	return p.waiters.wait(ctx, p.waiters.releases)

@@ -48,7 +48,7 @@ func (s *Store) breakRow(ctx context.Context, c store.Claim) (store.Lease, error
 
 // one runs an operator's query, and returns its only row, or the zero Lease if there is none.
 func (s *Store) one(ctx context.Context, c request) (store.Lease, error) {
-	c.other, c.cancel, c.planned = true, true, true
+	c.cancel, c.planned = true, true
 	var r row
 	err := s.pool.query(ctx, c, r.scanner(nil))
 	return r.lease, err
@@ -56,7 +56,7 @@ func (s *Store) one(ctx context.Context, c request) (store.Lease, error) {
 
 // page is an [inspect.Pager].
 func (s *Store) page(ctx context.Context, prefix, after string) (page []store.Lease, more bool, err error) {
-	c := request{op: "list", other: true, cancel: true, planned: true, sql: s.sql.list, args: []any{after, prefix}}
+	c := request{op: "list", cancel: true, planned: true, sql: s.sql.list, args: []any{after, prefix}}
 	var r row
 	scan := r.scanner(nil)
 	page, err = hosts.Retry(func() (page []store.Lease, err error) {
@@ -97,7 +97,7 @@ func (s *Store) Survey(ctx context.Context, names []string) (store.Survey, error
 	var found store.Survey
 	var latest row
 	var first time.Time
-	c := request{op: "survey", other: true, planned: true, sql: s.sql.survey, args: []any{names, column(names, store.Place)}}
+	c := request{op: "survey", planned: true, sql: s.sql.survey, args: []any{names, column(names, store.Place)}}
 	_, err := hosts.Retry(func() (struct{}, error) {
 		return struct{}{}, s.pool.query(ctx, c, latest.scanner([]any{&found.Free, &first}))
 	})

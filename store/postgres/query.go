@@ -17,31 +17,16 @@ import (
 
 // request is one statement, which takes one round trip.
 type request struct {
-	op      string
-	release bool // it ends a lease
-	other   bool // neither renewal nor release
-	cancel  bool // it is canceled with the caller's context, even after it was sent
-	sql     string
-	args    []any
+	op       string
+	priority budget.Priority
+	cancel   bool // it is canceled with the caller's context, even after it was sent
+	sql      string
+	args     []any
 
 	compose     func() (args []any, claims int) // supplies args and claims when the call has a connection
 	claims      int                             // the number of claims in the statement
 	planned     bool                            // planSQL goes before it
 	waitsForRow bool                            // see [budget.Call]
-}
-
-// need describes the request to the budget.
-func (c *request) need() budget.Call {
-	need := budget.Call{WaitsForRow: c.waitsForRow}
-	switch {
-	case c.release:
-		need.Kind = budget.Release
-	case !c.other:
-		need.Kind = budget.Renewal
-	case c.cancel:
-		need.Kind = budget.Read
-	}
-	return need
 }
 
 // query sends a statement, and calls scan for each row of its result. The errors that it returns have their class.
@@ -58,7 +43,7 @@ func (p *pool) query(ctx context.Context, c request, scan func(pgx.Rows) error) 
 	if !c.cancel { // it is part of a lock, and not an operator's query
 		p.requirePrimary()
 	}
-	turn, err := p.budget.Enter(ctx, c.need())
+	turn, err := p.budget.Enter(ctx, budget.Call{Priority: c.priority, Read: c.cancel && c.priority == budget.Ordinary, WaitsForRow: c.waitsForRow})
 	if err != nil {
 		return &store.UnavailableError{Op: c.op, Err: err}
 	}
@@ -291,5 +276,5 @@ func scanAll(rows pgx.Rows, scan func(pgx.Rows) error) error {
 
 // ask runs a diagnostic query, which is canceled with its context, and scans its last row.
 func (p *pool) ask(ctx context.Context, op, sql string, args []any, into ...any) error {
-	return p.query(ctx, request{op: op, other: true, cancel: true, sql: sql, args: args}, func(rows pgx.Rows) error { return rows.Scan(into...) })
+	return p.query(ctx, request{op: op, cancel: true, sql: sql, args: args}, func(rows pgx.Rows) error { return rows.Scan(into...) })
 }

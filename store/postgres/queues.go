@@ -10,6 +10,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/database/batch"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 )
 
 const briefly = batch.Briefly
@@ -26,7 +27,7 @@ func (s *Store) newQueues() queues {
 		inserts: s.claimQueue(claimStatement{sql: s.sql.insert, more: timeout}),
 		grants:  s.claimQueue(claimStatement{sql: s.sql.grant, more: timeout}),
 		polls:   s.claimQueue(acquireStatement(s.sql.acquire.skip, briefly)),
-		handoffs: s.claimQueue(claimStatement{sql: s.sql.handoff, release: true, more: func(claims []store.Claim) []any {
+		handoffs: s.claimQueue(claimStatement{sql: s.sql.handoff, priority: budget.Releasing, more: func(claims []store.Claim) []any {
 			return []any{column(claims, func(c store.Claim) string { return c.Predecessor }), column(claims, waitedOf)}
 		}}),
 		renewals: s.newRenewals(), releases: s.newReleases(), finishes: s.newFinishes(),
@@ -45,7 +46,7 @@ func (q *queues) first(c store.Claim) *batch.Queue[store.Claim, attempt] {
 type claimStatement struct {
 	sql         string
 	more        func([]store.Claim) []any // its parameters from $6 on
-	release     bool                      // an Unlock waits for it
+	priority    budget.Priority           // Releasing if an Unlock waits for it
 	nextWaiters bool                      // it writes next-waiter rows, and returns two more columns
 }
 
@@ -93,7 +94,7 @@ func (s *Store) sendClaims(ctx context.Context, statement claimStatement, take f
 	}
 	scan := a.scanner([]any{&a.state}, after...)
 	s.pool.hosts.AllowCommits()
-	c := request{op: "acquire", release: statement.release, other: !statement.release, planned: true, sql: statement.sql, compose: args}
+	c := request{op: "acquire", priority: statement.priority, planned: true, sql: statement.sql, compose: args}
 	c.waitsForRow = statement.sql == s.sql.acquire.wait
 	err = s.pool.query(ctx, c, func(rows pgx.Rows) error {
 		err := scan(rows)
@@ -103,7 +104,7 @@ func (s *Store) sendClaims(ctx context.Context, statement claimStatement, take f
 		}
 		return err
 	})
-	if err == nil && !statement.release && slices.ContainsFunc(results, func(a attempt) bool { return a.state == "granted" }) {
+	if err == nil && statement.priority == budget.Ordinary && slices.ContainsFunc(results, func(a attempt) bool { return a.state == "granted" }) {
 		s.sweeper.Start(s.sweep)
 	}
 	return results, err

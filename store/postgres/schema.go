@@ -197,7 +197,7 @@ func (s *Store) examine(ctx context.Context) (exists bool, wrong []string, err e
 
 // texts runs a catalog query with one column, and returns its rows.
 func (s *Store) texts(ctx context.Context, op, sql string, args ...any) (list []string, err error) {
-	err = s.pool.query(ctx, request{op: op, other: true, cancel: true, sql: sql, args: args}, func(rows pgx.Rows) error {
+	err = s.pool.query(ctx, request{op: op, cancel: true, sql: sql, args: args}, func(rows pgx.Rows) error {
 		var one string
 		err := rows.Scan(&one)
 		list = append(list, one)

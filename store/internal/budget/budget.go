@@ -10,23 +10,23 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// Kind says what a call is for.
-type Kind int
+// Priority orders the calls that wait for a connection. A greater value is served first.
+type Priority int
 
-// The kinds of call.
+// The priorities.
 const (
-	Acquisition Kind = iota // also polls and the sweep
-	Read                    // also an operator's commands
-	Release
-	Renewal
+	Ordinary Priority = iota // acquisitions, polls, the sweep and reads
+	Releasing
+	Renewing
 )
-
-// priority orders the waiting calls. Acquisitions and reads are equal, so that neither starves the other.
-func (k Kind) priority() Kind { return max(k, Read) }
 
 // Call describes a call that needs a connection.
 type Call struct {
-	Kind Kind
+	Priority Priority
+
+	// Read marks an ordinary call that is a read or an operator's command. It has the same priority as an acquisition, so
+	// that neither starves the other.
+	Read bool
 
 	// WaitsForRow marks a statement for a row that another session has locked. It hangs although the server is not slow.
 	// The store must limit the number of such calls.
@@ -97,7 +97,7 @@ func New(cfg Config) *Budget {
 // Enter waits until a call may take a connection. It fails only if ctx is canceled. Otherwise the caller must call
 // [Budget.Leave] after it has returned the connection to the pool.
 func (b *Budget) Enter(ctx context.Context, c Call) (*Turn, error) {
-	if !b.takeShare(ctx, c.Kind) {
+	if !b.takeShare(ctx, c.Priority) {
 		return nil, Crowded(ctx)
 	}
 	t := &Turn{Call: c, arrived: time.Now(), longestWait: LongStall}
@@ -105,7 +105,7 @@ func (b *Budget) Enter(ctx context.Context, c Call) (*Turn, error) {
 		t.longestWait = min(LongStall, deadline.Sub(t.arrived)/2)
 	}
 	if !b.wait(t, ctx.Done()) {
-		b.returnShare(c.Kind)
+		b.returnShare(c.Priority)
 		return nil, Crowded(ctx)
 	}
 	if t.why != fits {
@@ -125,29 +125,29 @@ func (b *Budget) Leave(t *Turn, claims int, err error) {
 	if err == nil {
 		served = max(1, claims)
 	}
-	defer b.returnShare(t.Kind)
+	defer b.returnShare(t.Priority)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.usage.end(t, served, len(b.waiting), time.Now())
 	b.admit()
 }
 
-func (b *Budget) takeShare(ctx context.Context, k Kind) bool {
-	if k < Release && b.ordinary.Acquire(ctx, 1) != nil {
+func (b *Budget) takeShare(ctx context.Context, p Priority) bool {
+	if p == Ordinary && b.ordinary.Acquire(ctx, 1) != nil {
 		return false
 	}
-	taken := k == Renewal || b.notRenewals.Acquire(ctx, 1) == nil
-	if !taken && k < Release {
+	taken := p == Renewing || b.notRenewals.Acquire(ctx, 1) == nil
+	if !taken && p == Ordinary {
 		b.ordinary.Release(1)
 	}
 	return taken
 }
 
-func (b *Budget) returnShare(k Kind) {
-	if k < Renewal {
+func (b *Budget) returnShare(p Priority) {
+	if p != Renewing {
 		b.notRenewals.Release(1)
 	}
-	if k < Release {
+	if p == Ordinary {
 		b.ordinary.Release(1)
 	}
 }
@@ -159,7 +159,7 @@ func (b *Budget) wait(t *Turn, canceled <-chan struct{}) bool {
 	b.scheduleReview()
 	t.admitted = make(chan struct{})
 	at := len(b.waiting)
-	for at > 0 && b.waiting[at-1].Kind.priority() < t.Kind.priority() {
+	for at > 0 && b.waiting[at-1].Priority < t.Priority {
 		at--
 	}
 	b.waiting = slices.Insert(b.waiting, at, t)

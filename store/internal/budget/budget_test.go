@@ -157,7 +157,7 @@ func TestBusyProcessGetsTheConnectionsThatItUses(t *testing.T) {
 }
 
 func TestCallsBehindHangingCalls(t *testing.T) {
-	of := func(k Kind) statement { return statement{Call: Call{Kind: k}} }
+	of := func(p Priority) statement { return statement{Call: Call{Priority: p}} }
 	bubble(t, "a dead connection delays one call, and never is the one that remains", func(t *testing.T, p *pool) {
 		p.hang(1, Call{})
 		assert.Equal(t, Patience, p.do(t.Context(), statement{}))
@@ -173,35 +173,35 @@ func TestCallsBehindHangingCalls(t *testing.T) {
 	bubble(t, "acquisitions do not inherit the connection of a renewal", func(t *testing.T, p *pool) {
 		p.hang(30, Call{})
 		for range 10 {
-			assert.Equal(t, Patience, p.do(t.Context(), of(Renewal)))
+			assert.Equal(t, Patience, p.do(t.Context(), of(Renewing)))
 			time.Sleep(time.Second)
 		}
 		assert.Equal(t, 3, p.read(&p.logins))
 	})
 	bubble(t, "a renewal keeps half of its time", func(t *testing.T, p *pool) {
-		p.hang(2, Call{Kind: Renewal})
+		p.hang(2, Call{Priority: Renewing})
 		for _, timeout := range []time.Duration{time.Second, 20 * time.Millisecond} {
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)
-			assert.Equal(t, timeout/2, p.do(ctx, of(Renewal)))
+			assert.Equal(t, timeout/2, p.do(ctx, of(Renewing)))
 			cancel()
 		}
 	})
-	for name, kind := range map[string]Kind{"release": Release, "read": Read} {
+	for name, kind := range map[string]Call{"release": {Priority: Releasing}, "read": {Read: true}} {
 		bubble(t, "one "+name+" gets past a long stall", func(t *testing.T, p *pool) {
 			p.hang(3, Call{})
-			assert.Equal(t, LongStall, p.do(t.Context(), of(kind)))
-			assert.Equal(t, Patience, p.do(t.Context(), of(kind)))
-			p.hang(5, Call{Kind: kind})
+			assert.Equal(t, LongStall, p.do(t.Context(), statement{Call: kind}))
+			assert.Equal(t, Patience, p.do(t.Context(), statement{Call: kind}))
+			p.hang(5, kind)
 			time.Sleep(time.Minute)
 			assert.Equal(t, 3, p.read(&p.logins))
 		})
 	}
 	bubble(t, "held locks are served first", func(t *testing.T, p *pool) {
-		for _, kind := range []Kind{Acquisition, Acquisition, Read, Release} {
-			p.start(statement{Call: Call{Kind: kind}, takes: time.Millisecond})
+		for _, kind := range []Call{{}, {}, {Read: true}, {Priority: Releasing}} {
+			p.start(statement{Call: kind, takes: time.Millisecond})
 		}
-		assert.Equal(t, time.Millisecond, p.do(t.Context(), of(Renewal)))
-		assert.Equal(t, time.Millisecond, p.do(t.Context(), of(Release)))
+		assert.Equal(t, time.Millisecond, p.do(t.Context(), of(Renewing)))
+		assert.Equal(t, time.Millisecond, p.do(t.Context(), of(Releasing)))
 	})
 	bubble(t, "callers who leave give back their share, and Close admits the others", func(t *testing.T, p *pool) {
 		p.hang(2, Call{})

@@ -62,7 +62,7 @@ func (u *usage) due(t *Turn) (time.Time, reason) {
 		if !r.WaitsForRow {
 			prompt, newest = prompt+1, r.started
 		}
-		if r.Kind == t.Kind && !r.WaitsForRow {
+		if r.Priority == t.Priority && r.Read == t.Read && !r.WaitsForRow {
 			newestOfKind = r.started
 		}
 	}
@@ -72,11 +72,11 @@ func (u *usage) due(t *Turn) (time.Time, reason) {
 	}
 	at, why := time.Time{}, never
 	switch {
-	case t.Kind == Renewal:
+	case t.Priority == Renewing:
 		// Only another renewal delays a renewal beyond Patience, and never by more than half of its timeout. The retry of a
 		// renewal that has timed out is not delayed by the earlier attempt.
 		at, why = earlier(t.arrived, newestOfKind).Add(t.longestWait), exception
-	case t.Kind != Acquisition && newestOfKind.IsZero():
+	case (t.Priority == Releasing || t.Read) && newestOfKind.IsZero():
 		at, why = earlier(t.arrived, newest).Add(t.longestWait), exception
 	}
 	// A server that is overloaded, or works off the backlog of a stall, must not look like a series of new stalls.
@@ -110,7 +110,7 @@ func (u *usage) end(t *Turn, served, waiting int, now time.Time) {
 	if !t.WaitsForRow {
 		u.slowest = max(u.slowest, took)
 	}
-	if served > 0 && t.Kind != Read && t.why != exception { // reads and some releases succeed even while commits stall
+	if served > 0 && !t.Read && t.why != exception { // reads and some releases succeed even while commits stall
 		u.stalled = false
 	}
 	if waiting > 0 {

@@ -24,7 +24,7 @@ type borrowedSessions struct {
 	engine   Engine
 	doubtful atomic.Int64 // how many connections must be pinged before use, because they may be dead
 
-	waiters [Renewing + 1]waiters // by priority
+	waiters [budget.Renewing + 1]waiters // by priority
 
 	mu        sync.Mutex
 	taking    int // calls that are about to take an idle connection
@@ -117,7 +117,7 @@ func (b *borrowedSessions) wait(ctx context.Context, c Call) (*login, error) {
 
 // admit decides whether a call may ask the pool now. If not, it returns how much longer the call should wait.
 func (b *borrowedSessions) admit(w demand) (_ *login, delay time.Duration) {
-	for p := w.priority + 1; p <= Renewing; p++ {
+	for p := w.priority + 1; p <= budget.Renewing; p++ {
 		if b.waiters[p].waiting.Load() {
 			return nil, lookAgain
 		}

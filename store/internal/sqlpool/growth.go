@@ -7,6 +7,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
@@ -68,14 +69,14 @@ const (
 
 // demand is a call that needs a session.
 type demand struct {
-	priority Priority
+	priority budget.Priority
 	since    time.Time
 	limit    time.Duration // how long it waits at most for sessions that do not respond
 }
 
 func newDemand(ctx context.Context, c Call) demand {
 	d := demand{priority: c.Priority, since: time.Now(), limit: maxStall}
-	if c.Priority == Renewing {
+	if c.Priority == budget.Renewing {
 		d.limit = renewalStall
 		if deadline, ok := ctx.Deadline(); ok {
 			d.limit = min(d.limit, (c.waited+time.Until(deadline))/2)
@@ -94,10 +95,10 @@ func (g *growth) delay(w demand, responded time.Time) time.Duration {
 }
 
 // overdueAt returns the time at which the running logins have taken so long that a call may start another one.
-func (g *growth) overdueAt(p Priority) time.Time {
+func (g *growth) overdueAt(p budget.Priority) time.Time {
 	newest := g.logins[len(g.logins)-1]
 	switch {
-	case p == Renewing:
+	case p == budget.Renewing:
 		return newest.began.Add(dial.SlowLogin)
 	case newest.accepted: // the server is alive, and another login would only add to its work
 		return newest.began.Add(limits.Silence)

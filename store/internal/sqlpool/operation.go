@@ -35,7 +35,7 @@ var ErrLocked = errors.New("another session has locked the row")
 // response.
 type Statements[R, A any] struct {
 	Op       string
-	Priority Priority
+	Priority budget.Priority
 
 	// Name returns the name of a claim's row.
 	Name func(R) string

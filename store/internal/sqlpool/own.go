@@ -210,7 +210,7 @@ func (o *ownSessions) grow() {
 // needsAnotherLogin reports whether the running logins were already overdue when the call arrived. o.mu must be held.
 func (o *ownSessions) needsAnotherLogin(w *waiter) bool {
 	overdue := w.since.Sub(o.growth.overdueAt(w.priority))
-	return overdue >= slowToken || overdue >= 0 && (w.priority == Renewing || o.engine.WaitsForToken == nil || !o.engine.WaitsForToken())
+	return overdue >= slowToken || overdue >= 0 && (w.priority == budget.Renewing || o.engine.WaitsForToken == nil || !o.engine.WaitsForToken())
 }
 
 // replaceIfOld starts to replace a session that has reached [dial.MaxAge]. The old session stays in use until its
@@ -282,7 +282,7 @@ func (o *ownSessions) connect(l *login) (_ *session, cost time.Duration, _ error
 func (o *ownSessions) mayWarm(l *login) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.closed || len(o.waiting) > 0 && o.waiting[0].priority == Renewing {
+	if o.closed || len(o.waiting) > 0 && o.waiting[0].priority == budget.Renewing {
 		return false
 	}
 	return len(o.waiting) > 1 || o.count > 0 && o.responded.After(l.began)

@@ -9,7 +9,7 @@
 //
 // # How a call gets a connection
 //
-// A session is a connection that has logged in. Each call has a [Priority], and the lower priorities may use only part
+// A session is a connection that has logged in. Each call has a [budget.Priority], and the lower priorities may use only part
 // of the sessions. With the default of 48, acquisitions and reads use at most 16, and together with releases at most
 // 32. The rest are left to renewals.
 //
@@ -160,7 +160,7 @@ func (p *Pool) KeepSurplus() { p.budget.KeepSurplus() }
 // Call describes one round trip.
 type Call struct {
 	Op       string // for error messages
-	Priority Priority
+	Priority budget.Priority
 	SQL      string
 	Args     []any
 
@@ -184,20 +184,6 @@ type Call struct {
 	Cancel bool
 }
 
-// need describes the call to the budget.
-func (c Call) need() budget.Call {
-	need := budget.Call{WaitsForRow: c.waitsForRow}
-	switch {
-	case c.Priority == Renewing:
-		need.Kind = budget.Renewal
-	case c.Priority == Releasing:
-		need.Kind = budget.Release
-	case c.Cancel:
-		need.Kind = budget.Read
-	}
-	return need
-}
-
 // ErrNoResult is the cause of an error if a batch has returned no result set, not even an empty one.
 var ErrNoResult = errors.New("the server's response is incomplete")
 
@@ -215,7 +201,7 @@ func (p *Pool) Query(ctx context.Context, c Call, begin func(), scan func(*sql.R
 	if ctx.Err() != nil {
 		return p.fault(ctx, c.Op, false, ctx.Err())
 	}
-	turn, err := p.budget.Enter(ctx, c.need())
+	turn, err := p.budget.Enter(ctx, budget.Call{Priority: c.Priority, Read: c.Cancel && c.Priority == budget.Ordinary, WaitsForRow: c.waitsForRow})
 	if err != nil {
 		return p.fault(ctx, c.Op, false, err)
 	}
@@ -241,7 +227,7 @@ func (p *Pool) Query(ctx context.Context, c Call, begin func(), scan func(*sql.R
 // Use calls f with a session, for work that does not fit [Pool.Query]. It counts as an ordinary call, and f must
 // enforce its own timeout. Errors are classified as in Query.
 func (p *Pool) Use(ctx context.Context, op string, f func(*sql.Conn) error) error {
-	turn, err := p.budget.Enter(ctx, budget.Call{Kind: budget.Read})
+	turn, err := p.budget.Enter(ctx, budget.Call{Read: true})
 	if err != nil {
 		return p.fault(ctx, op, false, err)
 	}

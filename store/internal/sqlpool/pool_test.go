@@ -51,16 +51,16 @@ func TestHeldLocksComeFirstInPoolsOfAnySize(t *testing.T) {
 	for _, size := range []int{1, 2, 3, 4, 10, DefaultMaxConns} {
 		for _, test := range []struct {
 			borrowed, replica bool
-			crowd             []Priority
-			first             Priority
+			crowd             []budget.Priority
+			first             budget.Priority
 			atOnce            bool // it gets a session of its own, and not the next free one
 		}{
-			{crowd: []Priority{Ordinary, Releasing}, first: Renewing, atOnce: size > 1},
-			{crowd: []Priority{Ordinary}, first: Releasing, atOnce: size > 2},
-			{replica: true, crowd: []Priority{ToConfirm(true)}, first: ToConfirm(false), atOnce: size > 1},
-			{borrowed: true, crowd: []Priority{Ordinary}, first: Renewing, atOnce: size > 1},
-			{borrowed: true, crowd: []Priority{Ordinary, Releasing}, first: Renewing},
-			{borrowed: true, replica: true, crowd: []Priority{ToConfirm(true)}, first: ToConfirm(false), atOnce: size > 1},
+			{crowd: []budget.Priority{budget.Ordinary, budget.Releasing}, first: budget.Renewing, atOnce: size > 1},
+			{crowd: []budget.Priority{budget.Ordinary}, first: budget.Releasing, atOnce: size > 2},
+			{replica: true, crowd: []budget.Priority{ToConfirm(true)}, first: ToConfirm(false), atOnce: size > 1},
+			{borrowed: true, crowd: []budget.Priority{budget.Ordinary}, first: budget.Renewing, atOnce: size > 1},
+			{borrowed: true, crowd: []budget.Priority{budget.Ordinary, budget.Releasing}, first: budget.Renewing},
+			{borrowed: true, replica: true, crowd: []budget.Priority{ToConfirm(true)}, first: ToConfirm(false), atOnce: size > 1},
 		} {
 			bubble(t, fmt.Sprintf("%d %+v", size, test), func(t *testing.T) {
 				s, cfg := slowServer(), Config{Engine: engine, Replica: test.replica}
@@ -104,7 +104,7 @@ func TestSlowLoginsDoNotExceedMaxConns(t *testing.T) {
 		defer p.Close()
 		for range 3 {
 			ctx, cancel := context.WithTimeout(t.Context(), dial.SlowLogin)
-			require.ErrorIs(t, ask(ctx, p, Call{Priority: Renewing}), store.ErrUnavailable)
+			require.ErrorIs(t, ask(ctx, p, Call{Priority: budget.Renewing}), store.ErrUnavailable)
 			cancel()
 		}
 		finish()
@@ -129,7 +129,7 @@ func TestCallerWhoLeavesDoesNotCostTheLastSession(t *testing.T) {
 		}
 		p := Open(s, Config{Engine: engine})
 		defer p.Close()
-		require.NoError(t, ask(t.Context(), p, Call{Priority: Renewing}))
+		require.NoError(t, ask(t.Context(), p, Call{Priority: budget.Renewing}))
 		refused.Store(true)
 		p.Renewing(job)
 		p.Renewed(job, store.Result{})
@@ -138,7 +138,7 @@ func TestCallerWhoLeavesDoesNotCostTheLastSession(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		assert.NoError(t, ask(ctx, p, Call{SQL: "slow", Cancel: true}))
-		assert.NoError(t, ask(t.Context(), p, Call{Priority: Renewing}))
+		assert.NoError(t, ask(t.Context(), p, Call{Priority: budget.Renewing}))
 	})
 }
 
@@ -190,7 +190,7 @@ func TestOnlyALeaseThatIsStillHeldGetsASpareSession(t *testing.T) {
 			p := Open(s, Config{Engine: engine})
 			defer p.Close()
 			p.Renewing(job)
-			require.NoError(t, ask(t.Context(), p, Call{Priority: Renewing}))
+			require.NoError(t, ask(t.Context(), p, Call{Priority: budget.Renewing}))
 			if test.overtaken {
 				p.Released(job)
 			}

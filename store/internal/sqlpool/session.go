@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 )
 
 // sessions is the source of a pool's connections. It is implemented by [ownSessions] and [borrowedSessions].
@@ -31,23 +32,13 @@ type sessions interface {
 	close() error
 }
 
-// Priority orders the calls that wait for a session. A greater value is served first.
-type Priority int
-
-// The priorities.
-const (
-	Ordinary Priority = iota
-	Releasing
-	Renewing
-)
-
 // ToConfirm returns the priority of a read that confirms leases on a replica. Confirming new grants must leave a
 // session free for confirming renewals.
-func ToConfirm(grants bool) Priority {
+func ToConfirm(grants bool) budget.Priority {
 	if grants {
-		return Releasing
+		return budget.Releasing
 	}
-	return Renewing
+	return budget.Renewing
 }
 
 // session is a connection that has logged in.
