@@ -148,7 +148,7 @@ func warmParser(ctx context.Context, conn *sql.Conn) error {
 	}
 	anyTable := table{"lease", "Leases"}
 	one, many := newStatements(anyTable), newBatches(anyTable, d, "Latin1_General_100_BIN2")
-	for _, t := range []text{one.acquire, one.release, one.renew, many.acquireMany, many.releaseMany} {
+	for _, t := range []text{one.insert, one.release, one.renew, many.insertMany, many.releaseMany} {
 		// Other errors are ignored, because a server that rejects this batch may still run the real ones.
 		if _, err := conn.ExecContext(ctx, "IF 1 = 0 BEGIN "+t[0]+" END", "", "", 0, "", ""); transport(err) {
 			return err

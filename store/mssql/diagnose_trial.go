@@ -47,7 +47,7 @@ func (s *Store) forTrial(o operations) *Store {
 func (o operations) alwaysBatched() operations {
 	ofHints := func(err error) bool { return all(err).has(hints) }
 	return operations{
-		grants: o.grants.AlwaysBatched(ofHints), turns: o.turns.AlwaysBatched(ofHints), handoffs: o.handoffs.AlwaysBatched(ofHints),
+		inserts: o.inserts.AlwaysBatched(ofHints), turns: o.turns.AlwaysBatched(ofHints), handoffs: o.handoffs.AlwaysBatched(ofHints),
 		nexts: o.nexts.AlwaysBatched(ofHints), laters: o.laters.AlwaysBatched(ofHints),
 		releases: o.releases.AlwaysBatched(ofHints), finishes: o.finishes.AlwaysBatched(ofHints),
 	}

@@ -44,12 +44,12 @@ func (s *Store) Renew(ctx context.Context, claims []store.Claim) (results []stor
 			return nil, err
 		}
 	}
-	sqlpool.Each(append(many, alone...), 8, func(i int) { results[i] = s.renew(ctx, claims[i]) })
+	sqlpool.Each(append(many, alone...), 8, func(i int) { results[i] = s.renewAlone(ctx, claims[i]) })
 	return sqlpool.Results(results, valid)
 }
 
-// renew renews one lease, and waits if its row is locked.
-func (s *Store) renew(ctx context.Context, c store.Claim) store.Result {
+// renewAlone renews one lease, and waits if its row is locked.
+func (s *Store) renewAlone(ctx context.Context, c store.Claim) store.Result {
 	row, err := s.ask(ctx, sqlpool.Call{Op: "renew", Priority: budget.Renewing, Frequent: true, SQL: s.sql.renew.within(lockWait(c.TTL)),
 		Args: []any{nvarchar(c.Name), nvarchar(c.Owner), c.TTL.Milliseconds()}})
 	if err != nil {
@@ -178,7 +178,7 @@ func (s *Store) beginRelease(c store.Claim) store.Claim {
 // resumeRelease continues release after its first statement.
 func (s *Store) resumeRelease(ctx context.Context, c store.Claim, d deletion, err error) store.Result {
 	if d.stillNext {
-		_ = s.expel(ctx, s.sql.expel.within(sqlpool.BatchWait), store.Place(c.Name), c.Owner) // if this fails, the row expires soon
+		s.leaveLine(ctx, c)
 	}
 	if err != nil || d.deleted {
 		return store.Result{Err: err}
@@ -191,15 +191,15 @@ func (s *Store) resumeRelease(ctx context.Context, c store.Claim, d deletion, er
 	case row.lease.Left > 0: // a late Acquire of the same owner has inserted the row after the DELETE
 		return store.Result{Err: overtaken("release")}
 	default: // it has expired
-		if err := s.expel(ctx, s.sql.expel.within(longestWait), c.Name, c.Owner); err != nil {
+		if err := s.deleteOwn(ctx, s.sql.deleteOwn.within(longestWait), c.Name, c.Owner); err != nil {
 			return store.Result{Err: err}
 		}
 	}
 	return store.Result{Lease: row.lease, Err: store.Lost(c, row.lease)}
 }
 
-// expel deletes a row of the owner whether or not it is live. statement is a version of expelSQL.
-func (s *Store) expel(ctx context.Context, statement, name, owner string) error {
+// deleteOwn deletes a row of the owner whether or not it is live. statement is a version of deleteOwnSQL.
+func (s *Store) deleteOwn(ctx context.Context, statement, name, owner string) error {
 	return s.pool.Query(ctx, sqlpool.Call{Op: "release", Priority: budget.Releasing, Frequent: true, SQL: statement, Args: []any{nvarchar(name), nvarchar(owner)}},
 		func() {}, func(*sql.Rows) error { return nil })
 }

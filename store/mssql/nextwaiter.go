@@ -51,6 +51,11 @@ func (s *Store) getInLine(ctx context.Context, c store.Claim, d store.Decision) 
 	}
 }
 
+// leaveLine deletes the next-waiter row that a released lease has left behind. If that fails, the row soon expires.
+func (s *Store) leaveLine(ctx context.Context, c store.Claim) {
+	_ = s.deleteOwn(ctx, s.sql.deleteOwn.within(sqlpool.BatchWait), store.Place(c.Name), c.Owner)
+}
+
 func (s *statements) nextOne(st lineUpdate) sqlpool.Exchange[resultRow] {
 	return lineUpdateBy(&s.next, st, st.lasts.Milliseconds(), nvarchar(st.holder))
 }

@@ -54,7 +54,7 @@ const (
 	declareRow = declare + `, @name NVARCHAR(200) = @p1, @owner NVARCHAR(128) = @p2`
 )
 
-// acquireSQL inserts a row if the name has neither a lease nor a next-waiter row, and then reads both. It is the only
+// insertSQL inserts a row if the name has neither a lease nor a next-waiter row, and then reads both. It is the only
 // statement that a Lock of a free name needs. If either row exists, [store.Decide] says what that means, and takeSQL
 // may follow. The batch is kept short because Babelfish compiles it on every execution.
 //
@@ -68,7 +68,7 @@ const (
 //
 // The INSERT and the UPDATE form one transaction, which flushes the log once. The transaction sends nothing to the
 // client and never waits for it, so a lost connection cannot leave it open.
-const acquireSQL = head + declareRow + `, @waiter_row NVARCHAR(200) = @p5, @done INT;
+const insertSQL = head + declareRow + `, @waiter_row NVARCHAR(200) = @p5, @done INT;
 BEGIN TRANSACTION;
 INSERT INTO {table} ({columns}) SELECT @name, @owner, @now, @now, {@now + @p3}, @p4
 	WHERE NOT EXISTS (SELECT 1 FROM {table} WITH (NOLOCK) WHERE LeaseName IN (@name, @waiter_row));
@@ -125,14 +125,14 @@ SET @done = @@ROWCOUNT;
 `
 
 // releaseSQL deletes the owner's row if it is live. It returns whether it did, and whether the owner still has the
-// name's next-waiter row. expelSQL deletes such a next-waiter row, or an expired lease.
+// name's next-waiter row. deleteOwnSQL deletes such a next-waiter row, or an expired lease.
 //
 // The row is deleted and not just marked as released, because a late renewal would match a marked row.
 const (
 	releaseSQL = head + declareRow + `, @waiter_row NVARCHAR(200) = @p3;
 DELETE FROM {table} WHERE LeaseName = @name AND {expiry} > @now AND {mine};
 SELECT @@ROWCOUNT, CASE WHEN EXISTS (SELECT 1 FROM {table} WITH (NOLOCK) WHERE LeaseName = @waiter_row AND OwnerInstanceId = @owner) THEN 1 ELSE 0 END;`
-	expelSQL = head + declareRow + `;
+	deleteOwnSQL = head + declareRow + `;
 DELETE FROM {table} WHERE LeaseName = @name AND {mine};
 SELECT @@ROWCOUNT;`
 )

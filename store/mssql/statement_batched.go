@@ -27,14 +27,14 @@ const (
 	ownerOfClaim = `CAST(l.OwnerInstanceId AS VARBINARY(256)) = CAST(c.o AS VARBINARY(256))`
 )
 
-// acquireManySQL is acquireSQL for @p3 claims. @p2 lists their names and those of their next-waiter rows, which are
+// insertManySQL is insertSQL for @p3 claims. @p2 lists their names and those of their next-waiter rows, which are
 // read only if some claim was not granted. Each row of the response carries the total number of grants.
 //
 // If another session wins one of the names, the INSERT fails and all its rows are rolled back. Until then other
 // sessions can see those rows, because they read with NOLOCK, and could refuse a claim because of a lease that never
 // existed. So the rows are inserted as already expired. The UPDATE then makes them live, and assigns their tokens while
 // they are locked.
-const acquireManySQL = head + declare + `, @past DATETIMEOFFSET, @done INT;
+const insertManySQL = head + declare + `, @past DATETIMEOFFSET, @done INT;
 SET @past = DATEADD(millisecond, -86400000, @now);
 BEGIN TRANSACTION;
 INSERT INTO {table} ({columns}) SELECT c.n, c.o, @now, @now, @past, c.m FROM ` + claimsToInsert + `

@@ -67,7 +67,7 @@ func TestLockTimeouts(t *testing.T) {
 	all := newStatements(table{"lease", "Leases"})
 	for ttl := 200 * time.Millisecond; ttl < 24*time.Hour; ttl = ttl * 11 / 10 {
 		var wait int
-		_, rest, found := strings.Cut(all.acquire.within(lockWait(ttl)), "SET LOCK_TIMEOUT ")
+		_, rest, found := strings.Cut(all.insert.within(lockWait(ttl)), "SET LOCK_TIMEOUT ")
 		require.True(t, found)
 		_, err := fmt.Sscan(strings.TrimSuffix(strings.Fields(rest)[0], ";"), &wait)
 		require.NoError(t, err)

@@ -2,12 +2,12 @@ package mssql
 
 // This file has the statements for contended names. In their SQL, "waiter_row" is the next-waiter row.
 
-// turnSQL is acquireSQL for a claim that has been waiting since @p6 milliseconds from now, which is a negative number.
-// Unlike acquireSQL, it also inserts the lease if there is a next-waiter row that does not reserve the name (the
+// turnSQL is insertSQL for a claim that has been waiting since @p6 milliseconds from now, which is a negative number.
+// Unlike insertSQL, it also inserts the lease if there is a next-waiter row that does not reserve the name (the
 // next-waiter-first rule). It deletes the claim's own next-waiter row in the same commit.
 //
 // READPAST skips a next-waiter row that is locked. Some servers wait for it anyway, and the lock timeout then rolls
-// back the grant. In that case [Store.firstAttempt] falls back to acquireSQL.
+// back the grant. In that case [Store.firstAttempt] falls back to insertSQL.
 const turnSQL = head + declareRow + `, @waiter_row NVARCHAR(200) = @p5, @done INT;
 BEGIN TRANSACTION;
 INSERT INTO {table} ({columns}) SELECT @name, @owner, @now, @now, {@now + @p3}, @p4

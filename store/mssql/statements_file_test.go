@@ -31,7 +31,7 @@ func TestStatementsFile(t *testing.T) {
 	f.Add("Run a prepared batch.", fmt.Sprintf(f.Inline("EXEC sp_execute %d, %s;"), 1, "<parameters>"))
 	f.Add("Unlock. The other batches for several claims get the same first statement, and also compare names with BETWEEN.\n@p1 claims, @p2 their number", b.releaseMany[0])
 	f.Add("Lock. This batch and the handoff restore the characters of the metadata that JSON would escape.\n"+
-		"@p1 claims, @p2 their names and those of their next-waiter rows, @p3 number of claims", b.acquireMany[0])
+		"@p1 claims, @p2 their names and those of their next-waiter rows, @p3 number of claims", b.insertMany[0])
 	f.Add("Find the free names of a set, if some contain quotes or backslashes.\n@p1 claims, @p2 longest lifetime of a next-waiter row", b.surveyMasked.hinted[0])
 	f.Check("ALTER DATABASE")
 }
@@ -43,7 +43,7 @@ func listSingleClaims(f *sqlfile.File, s *statements) {
 		poll  = claim + ", @p6 start of the wait, relative to now"
 	)
 	f.Section("Locking and unlocking, for one claim")
-	f.Add("Lock: grant a name that has no row and no waiter."+claim, s.acquire[0])
+	f.Add("Lock: grant a name that has no row and no waiter."+claim, s.insert[0])
 	f.Add("Poll: grant a name that has no row, unless another process has waited longer."+poll, s.turn[0])
 	f.Add("Take over an expired row, or extend the claim's own."+claim, s.take[0])
 	f.Add("Handoff: give a live row to a new owner."+poll+", @p7 previous owner", s.handoff[0])
@@ -52,7 +52,7 @@ func listSingleClaims(f *sqlfile.File, s *statements) {
 	f.Add("Watch for a release.\n@p1 name", s.free[0])
 	f.Add("Renew a lease."+row+", @p3 TTL", s.renew[0])
 	f.Add("Unlock."+row+", @p3 name of the next-waiter row", s.release[0])
-	f.Add("Delete the owner's expired lease or next-waiter row."+row, s.expel[0])
+	f.Add("Delete the owner's expired lease or next-waiter row."+row, s.deleteOwn[0])
 	f.Add("Unlock with a minimum hold: mark the row as finished, and keep it."+row+", @p3 new owner, @p4 minimum hold", s.finish[0])
 
 	f.Section("Fences, which run on the application's connection")
@@ -63,7 +63,7 @@ func listSingleClaims(f *sqlfile.File, s *statements) {
 
 func listManyClaims(f *sqlfile.File, b *batches) {
 	f.Section("Locking and unlocking, for several claims")
-	f.Add("Lock.\n@p1 claims, @p2 their names and those of their next-waiter rows, @p3 number of claims", b.acquireMany[0])
+	f.Add("Lock.\n@p1 claims, @p2 their names and those of their next-waiter rows, @p3 number of claims", b.insertMany[0])
 	f.Add("Handoff.\n@p1 claims", b.handoffMany[0])
 	f.Add("Take or renew next-waiter rows.\n@p1 claims, @p2 time from which w counts, @p3 number of claims, @p4 lifetime", b.nextMany[0])
 	f.Add("Record when other waiters poll again.\n@p1 claims, with the time of the poll in w and the time between polls in t, @p2 time from which w counts", b.laterMany[0])

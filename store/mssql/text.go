@@ -33,13 +33,13 @@ func (t *text) within(wait time.Duration) string {
 }
 
 // statements holds the statements for a single claim.
-type statements struct{ acquire, turn, handoff, free, take, next, later, renew, release, expel, finish, fence, get, list, breakLease text }
+type statements struct{ insert, turn, handoff, free, take, next, later, renew, release, deleteOwn, finish, fence, get, list, breakLease text }
 
 func newStatements(t table) *statements {
 	return &statements{
-		acquire: t.text(acquireSQL), turn: t.text(turnSQL), handoff: t.text(handoffSQL), free: t.text(freeSQL),
+		insert: t.text(insertSQL), turn: t.text(turnSQL), handoff: t.text(handoffSQL), free: t.text(freeSQL),
 		take: t.text(takeSQL), next: t.text(nextSQL), later: t.text(laterSQL),
-		renew: t.text(renewSQL), release: t.text(releaseSQL), expel: t.text(expelSQL), finish: t.text(finishSQL),
+		renew: t.text(renewSQL), release: t.text(releaseSQL), deleteOwn: t.text(deleteOwnSQL), finish: t.text(finishSQL),
 		fence: t.text(fenceSQL), get: t.text(getSQL), list: t.text(listSQL), breakLease: t.text(breakSQL),
 	}
 }
@@ -49,8 +49,8 @@ func newStatements(t table) *statements {
 type batches struct {
 	variant variant
 
-	acquireMany, handoffMany, nextMany, laterMany, renewMany, renewEach, releaseMany, finishMany text
-	look, survey, surveyMasked, freeMany, sweep                                                  seeking
+	insertMany, handoffMany, nextMany, laterMany, renewMany, renewEach, releaseMany, finishMany text
+	look, survey, surveyMasked, freeMany, sweep                                                 seeking
 }
 
 // seeking holds a statement in two forms: with the hints that pin its query plan, and without them.
@@ -63,8 +63,8 @@ func newBatches(t table, d variant, collation string) *batches {
 	of := func(sql string) text { return finish(d.byKey(sql)) }
 	both := func(sql string) seeking { return seeking{finish(sql), finish(withoutHints.Replace(sql))} }
 	return &batches{
-		variant:     d,
-		acquireMany: of(d.unmaskMetadata(acquireManySQL)), handoffMany: of(d.unmaskMetadata(handoffManySQL)),
+		variant:    d,
+		insertMany: of(d.unmaskMetadata(insertManySQL)), handoffMany: of(d.unmaskMetadata(handoffManySQL)),
 		nextMany: of(nextManySQL), laterMany: of(laterManySQL),
 		renewMany: of(renewManySQL), renewEach: of(renewEachSQL), releaseMany: of(d.releaseManySQL), finishMany: of(finishManySQL),
 		look: both(d.byKey(lookSQL)), freeMany: both(d.byKey(freeManySQL)), sweep: both(d.byKey(sweepSQL)),

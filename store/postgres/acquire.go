@@ -8,14 +8,13 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/database/batch"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
-	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
 	"github.com/aaravsoft/leasehold/store/internal/sweep"
 )
 
 // startAcquire is the nonblocking form of [Store.Acquire], and the way by which an uncontended Lock enters the store (see
-// [batch.NewStarter]). It sends [insertSQL] for a Lock, and [grantSQL] for a TryLock.
+// [batch.NewStarter]). It sends [insertSQL] for a claim that will wait in line, and otherwise [grantSQL].
 func (s *Store) startAcquire(c *call.Acquisition) {
 	s.queues.first(c.Claims[0]).Start(c, c.Claims[0], func(a attempt, err error) {
 		if err == nil && a.state == "granted" {
@@ -101,10 +100,10 @@ func (s *Store) decide(ctx context.Context, c store.Claim, a attempt, err error)
 	return a, s.explainTimeout(ctx, c.Name, err)
 }
 
-// acquireAlone sends acquireSQL for one claim, and waits if its row is locked.
+// acquireAlone sends pollSQL for one claim, and waits if its row is locked.
 func (s *Store) acquireAlone(ctx context.Context, c store.Claim, timeout time.Duration) (attempt, error) {
 	send := func() ([]attempt, error) {
-		return s.sendClaims(ctx, acquireStatement(s.sql.acquire.wait, timeout), func() []store.Claim { return []store.Claim{c} })
+		return s.sendClaims(ctx, pollStatement(s.sql.poll.wait, timeout), func() []store.Claim { return []store.Claim{c} })
 	}
 	results, err := send()
 	if code(err) == lockTimeout && c.Waits {
@@ -132,29 +131,6 @@ type attempt struct {
 	next  bool
 	again *time.Time
 }
-
-// missedNextWaiter reports whether a refused claim has learned nothing about its position in line, because another claim was
-// writing the next-waiter row.
-func (a *attempt) missedNextWaiter(c store.Claim) bool {
-	return c.Waits && (a.state == "held" || a.state == "reserved") && !a.next && a.again == nil
-}
-
-func (a *attempt) refusal(c store.Claim) *store.HeldError {
-	refusal := &store.HeldError{Lease: a.lease, Reserved: a.state == "reserved", Next: a.next}
-	switch {
-	case !c.Waits || a.next && a.again == nil:
-	case refusal.Done():
-		refusal.Again = min(a.lease.Left, limits.LongestPause)
-	case a.again != nil:
-		refusal.Again = a.again.Sub(a.now)
-	default:
-		refusal.Again = limits.ShortestPause // see missedNextWaiter
-	}
-	return refusal
-}
-
-// Queues implements [store.Queuer].
-func (s *Store) Queues() bool { return true }
 
 // Passes implements [store.Passer].
 func (s *Store) Passes(st store.Store) bool { return st == s }

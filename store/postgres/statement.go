@@ -78,12 +78,12 @@ const renewSQL = batchSQL + `renewed AS (
 SELECT n, 'done', now, {columns}, false FROM renewed, clock
 UNION ALL SELECT n, 'lost', now, {columns}, false FROM locked, clock WHERE expires <= now` + restSQL
 
-// deleteSQL handles the common case of releaseSQL at two thirds of the cost. A claim is missing from the result if its
-// row is locked or has another owner.
+// releaseSQL is the statement of an ordinary Unlock, and costs two thirds as much as releaseAnySQL. A claim is missing from
+// the result if its row is locked or has another owner.
 //
 // If xmax is zero, no session has locked or changed the row, so the statement need not check for a lock. If a session
 // does so just before the DELETE, the DELETE waits for at most $4, and checks the row again.
-const deleteSQL = `DELETE FROM {table} AS l USING (
+const releaseSQL = `DELETE FROM {table} AS l USING (
 	SELECT now, generate_subscripts($1::text[], 1)::bigint, unnest($1::text[]), unnest($2::text[]), unnest($3::text[])
 	FROM (SELECT clock_timestamp() AS now, set_config('lock_timeout', $4, true), ` + durableIfNeeded + `) AS clock
 ) AS c (now, n, wanted, claimant, waiter_row)
@@ -93,12 +93,13 @@ RETURNING c.n, CASE WHEN l.expires > c.now THEN 'done' ELSE 'lost' END, c.now, {
 	SELECT p.owner = l.owner AS own, CASE WHEN $5 <> '' THEN pg_notify($5, l.name) END FROM {table} AS p WHERE p.name = ` + waiterRowSQL + ` AND p.expires > c.now
 ) AS p) IS TRUE`
 
-// releaseSQL deletes the claims' rows. $3 holds the names of the next-waiter rows that the server cannot derive. The
-// last column says whether the claim's owner still has the next-waiter row.
+// releaseAnySQL deletes the claims' rows, and reports the claims that are lost or whose rows are locked. $3 holds the names
+// of the next-waiter rows that the server cannot derive. The last column says whether the claim's owner still has the
+// next-waiter row.
 //
-// If a process is waiting for the lock, releaseSQL notifies the channel $5, unless $5 is empty. It sends no
+// If a process is waiting for the lock, releaseAnySQL notifies the channel $5, unless $5 is empty. It sends no
 // notification otherwise, because PostgreSQL commits only one transaction with notifications at a time.
-const releaseSQL = batchSQL + `deleted AS (
+const releaseAnySQL = batchSQL + `deleted AS (
 	DELETE FROM {table} WHERE name = ANY (ARRAY(SELECT name FROM locked))
 )
 SELECT n, CASE WHEN expires > now THEN 'done' ELSE 'lost' END, now, {columns}, p.own IS TRUE FROM clock, locked AS k LEFT JOIN LATERAL (
@@ -159,9 +160,9 @@ SELECT tx.has_id FROM tx, {table} AS l WHERE l.name = $1 AND l.owner = $2 AND l.
 
 // statements contains the statements for one table.
 type statements struct {
-	insert, grant, handoff, delete, get, list, breakLease, reopen, inside, fence, sweep, look, survey string
+	insert, grant, handoff, release, get, list, breakLease, reopen, inside, fence, sweep, look, survey string
 
-	acquire, renew, release, finish versions
+	poll, renew, releaseAny, finish versions
 }
 
 // versions holds the two variants of a statement: one skips the rows that other sessions have locked, and the other
@@ -179,16 +180,16 @@ func newStatements(t table) *statements {
 	renewed := strings.NewReplacer("{row}", "k", "{now}", "clock.now", "{until}", "(clock.now + k.more * interval '1 ms')").Replace(lasting)
 	granted := strings.NewReplacer("{row}", "l", "{now}", "excluded.renewed", "{until}", "excluded.expires").Replace(lasting)
 	return &statements{
-		insert:  text(insertSQL),
-		grant:   text(grantSQL),
-		handoff: text(handoffSQL),
-		delete:  text(deleteSQL),
-		survey:  text(surveySQL),
-		acquire: both(acquireSQL, "{lasting}", granted),
-		renew:   both(renewSQL, "{type}", "bigint", "{lock}", "NO KEY UPDATE", "{lasting}", renewed, "{commit}", durable),
-		release: both(releaseSQL, "{type}", "text", "{lock}", "UPDATE", "{commit}", durableIfNeeded),
-		finish:  both(finishSQL, "{type}", "bigint", "{lock}", "NO KEY UPDATE", "{commit}", durable),
-		get:     text(getSQL), list: text(listSQL), breakLease: text(breakSQL), reopen: text(reopenSQL), inside: text(insideSQL), fence: text(fenceSQL), sweep: text(sweepSQL), look: text(lookSQL),
+		insert:     text(insertSQL),
+		grant:      text(grantSQL),
+		handoff:    text(handoffSQL),
+		release:    text(releaseSQL),
+		survey:     text(surveySQL),
+		poll:       both(pollSQL, "{lasting}", granted),
+		renew:      both(renewSQL, "{type}", "bigint", "{lock}", "NO KEY UPDATE", "{lasting}", renewed, "{commit}", durable),
+		releaseAny: both(releaseAnySQL, "{type}", "text", "{lock}", "UPDATE", "{commit}", durableIfNeeded),
+		finish:     both(finishSQL, "{type}", "bigint", "{lock}", "NO KEY UPDATE", "{commit}", durable),
+		get:        text(getSQL), list: text(listSQL), breakLease: text(breakSQL), reopen: text(reopenSQL), inside: text(insideSQL), fence: text(fenceSQL), sweep: text(sweepSQL), look: text(lookSQL),
 	}
 }
 

@@ -1,7 +1,7 @@
 package postgres
 
 // This file has the statements that can grant a name. An uncontended Lock needs only insertSQL, and a TryLock only grantSQL,
-// which are cheaper than the general acquireSQL. The rules in statement.go apply to all of them.
+// which are cheaper than the general pollSQL. The rules in statement.go apply to all of them.
 //
 // The claims in one statement have different names. An array of metadata or of next-waiter rows is NULL if all its
 // elements have their default; see [sparse].
@@ -16,7 +16,7 @@ const claimsSQL = `(
 ) AS c (now, wanted, claimant, ttl, note, waiter_row)`
 
 // insertSQL grants the names that have neither a row nor a next waiter. All other claims are missing from its result.
-// It is for claims that will wait, because after a refusal those need acquireSQL anyway, to get in line.
+// It is for claims that will wait, because after a refusal those need pollSQL anyway, to get in line.
 //
 // It locks no existing row, so it can only wait for an insert that another session has not committed yet.
 const insertSQL = `INSERT INTO {table} ({columns})
@@ -26,7 +26,7 @@ ON CONFLICT (name) DO NOTHING RETURNING 'granted', renewed, {columns}, nextval({
 
 // grantSQL decides the common cases of claims that will not wait. It grants a name that has no next waiter, and whose
 // row is missing or expired. It also returns the live rows of other owners. All other claims are missing from its
-// result and need acquireSQL, whose comment explains the INSERT.
+// result and need pollSQL, whose comment explains the INSERT.
 //
 // It skips locked rows. It can only wait, for at most $6, for a row that another session has written since the
 // statement began or has not committed yet.
@@ -44,7 +44,7 @@ const grantSQL = `WITH seen AS MATERIALIZED (
 SELECT 'granted', renewed, {columns}, nextval({tokens}) FROM granted
 UNION ALL SELECT 'held', now, {columns}, 0 FROM seen WHERE expires > now AND owner <> claimant`
 
-// acquireSQL decides any claim that has no predecessor, in the same way as [store.Decide]. $7 says how long each claim
+// pollSQL decides any claim that has no predecessor, in the same way as [store.Decide]. $7 says how long each claim
 // has waited, and $8 whether it will keep waiting. The statement has these parts:
 //
 //   - seen reads each lease's row and its next-waiter row ("waiter_row"), without locking them. A claim is refused if
@@ -64,7 +64,7 @@ UNION ALL SELECT 'held', now, {columns}, 0 FROM seen WHERE expires > now AND own
 //
 // The parts refer to each other's rows with IN, which the server evaluates with a hash table. With a join, it might
 // compare every pair of rows.
-const acquireSQL = `WITH seen AS MATERIALIZED (
+const pollSQL = `WITH seen AS MATERIALIZED (
 	SELECT c.*, l.*, p.owner AS next, p.acquired AS next_since, p.expires AS next_expires,
 		CASE WHEN l.expires > c.now THEN CASE WHEN l.owner = c.claimant THEN 'free' WHEN starts_with(l.owner, {done}) THEN 'done' ELSE 'held' END
 			WHEN p.live AND p.owner <> c.claimant AND p.acquired <= c.since THEN 'reserved' ELSE 'free' END AS state,

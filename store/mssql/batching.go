@@ -10,17 +10,17 @@ import (
 
 // operations holds the calls that can be batched.
 type operations struct {
-	grants, turns, handoffs *sqlpool.Operation[store.Claim, attempt]
-	nexts, laters           *sqlpool.Operation[lineUpdate, resultRow]
-	releases                *sqlpool.Operation[store.Claim, deletion]
-	finishes                *sqlpool.Operation[store.Claim, resultRow]
+	inserts, turns, handoffs *sqlpool.Operation[store.Claim, attempt]
+	nexts, laters            *sqlpool.Operation[lineUpdate, resultRow]
+	releases                 *sqlpool.Operation[store.Claim, deletion]
+	finishes                 *sqlpool.Operation[store.Claim, resultRow]
 }
 
 func newOperations(p *pool, sql *statements) operations {
 	claim := func(c store.Claim) store.Claim { return c }
 	return operations{
-		grants:   newOperation(p, "acquire", budget.Ordinary, claim, sql.acquireOne, acquireMany),
-		turns:    newOperation(p, "acquire", budget.Ordinary, claim, sql.turnOne, acquireMany),
+		inserts:  newOperation(p, "acquire", budget.Ordinary, claim, sql.insertOne, insertMany),
+		turns:    newOperation(p, "acquire", budget.Ordinary, claim, sql.turnOne, insertMany),
 		handoffs: newOperation(p, "acquire", budget.Releasing, claim, sql.handoffOne, handoffMany), // an Unlock waits for it
 		nexts:    newOperation(p, "wait in line", budget.Ordinary, lineUpdate.claim, sql.nextOne, nextMany),
 		laters:   newOperation(p, "wait in line", budget.Ordinary, lineUpdate.claim, sql.laterOne, laterMany),

@@ -26,7 +26,7 @@ func (s *Store) newQueues() queues {
 	return queues{
 		inserts: s.claimQueue(claimStatement{sql: s.sql.insert, more: timeout}),
 		grants:  s.claimQueue(claimStatement{sql: s.sql.grant, more: timeout}),
-		polls:   s.claimQueue(acquireStatement(s.sql.acquire.skip, briefly)),
+		polls:   s.claimQueue(pollStatement(s.sql.poll.skip, briefly)),
 		handoffs: s.claimQueue(claimStatement{sql: s.sql.handoff, priority: budget.Releasing, more: func(claims []store.Claim) []any {
 			return []any{column(claims, func(c store.Claim) string { return c.Predecessor }), column(claims, waitedOf)}
 		}}),
@@ -50,8 +50,8 @@ type claimStatement struct {
 	nextWaiters bool                      // it writes next-waiter rows, and returns two more columns
 }
 
-// acquireStatement returns a version of acquireSQL with its lock timeout.
-func acquireStatement(sql string, timeout time.Duration) claimStatement {
+// pollStatement returns a version of pollSQL with its lock timeout.
+func pollStatement(sql string, timeout time.Duration) claimStatement {
 	return claimStatement{sql: sql, nextWaiters: true, more: func(claims []store.Claim) []any {
 		return []any{setting(timeout), column(claims, waitedOf), column(claims, func(c store.Claim) bool { return c.Waits })}
 	}}
@@ -95,7 +95,7 @@ func (s *Store) sendClaims(ctx context.Context, statement claimStatement, take f
 	scan := a.scanner([]any{&a.state}, after...)
 	s.pool.hosts.AllowCommits()
 	c := request{op: "acquire", priority: statement.priority, planned: true, sql: statement.sql, compose: args}
-	c.waitsForRow = statement.sql == s.sql.acquire.wait
+	c.waitsForRow = statement.sql == s.sql.poll.wait
 	err = s.pool.query(ctx, c, func(rows pgx.Rows) error {
 		err := scan(rows)
 		a.lease.Token, a.lease.Version = uint64(token), uint64(token)

@@ -1,0 +1,34 @@
+package mysql
+
+import (
+	"context"
+
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// Queues implements [store.Queuer].
+func (s *Store) Queues() bool { return true }
+
+// getInLine updates the next-waiter row after a refusal. It returns false if the claim should be next, but the row has
+// changed since the claim read it. An error does not matter, because the claim soon polls again.
+func (s *Store) getInLine(ctx context.Context, c store.Claim, d store.Decision, seen store.Lease) bool {
+	if !d.Refusal.Next {
+		_, _ = s.laters.do(ctx, entry{name: c.Place(), ttl: d.Refusal.Again})
+		return true
+	}
+	a, err := s.nexts.do(ctx, entry{name: c.Place(), owner: c.Owner, other: seen.Owner, waited: c.Waited, ttl: d.Place.Left})
+	if err != nil {
+		d.Refusal.Again = 0 // without a next-waiter row, it must not poll slowly
+	}
+	return err != nil || a.row.Owner == c.Owner
+}
+
+// isUnchanged implements [write.due] for nextSQL.
+func isUnchanged(c entry, a attempt) bool { return a.row.Owner == c.other }
+
+// leaveLine deletes an owner's next-waiter row if an attempt still shows it. If that fails, the row soon expires.
+func (s *Store) leaveLine(ctx context.Context, owner string, a attempt) {
+	if a.nextWaiter.Owner == owner {
+		_, _ = s.releases.operation.Do(ctx, entry{name: a.nextWaiter.Name, owner: owner})
+	}
+}
