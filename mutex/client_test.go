@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -110,6 +111,20 @@ func TestCallersThatLeaveAreForgotten(t *testing.T) {
 				}
 			})
 		}
+		bubble(t, kind+", each while the request of the previous one is in flight", func(t *testing.T) {
+			r := newRig(t)
+			c := r.client(Config{})
+			r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Delay: 10 * time.Millisecond})
+			for n := range 200 {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(1+n%19)*time.Millisecond)
+				if g, err := lock(ctx, c); err == nil {
+					require.NoError(t, g.Unlock())
+				}
+				cancel()
+			}
+			time.Sleep(5 * time.Second)
+			requireIdle(t, c)
+		})
 		bubble(t, kind+", because of Close", func(t *testing.T) {
 			r := newRig(t)
 			c := r.client(Config{})
@@ -123,6 +138,22 @@ func TestCallersThatLeaveAreForgotten(t *testing.T) {
 			require.NoError(t, c.Close(t.Context()))
 			requireIdle(t, c)
 			require.NoError(t, other.Unlock())
+		})
+		bubble(t, kind+", because of Close while the client itself holds every name", func(t *testing.T) {
+			c := newRig(t).client(Config{})
+			go func() {
+				for {
+					g, err := lock(t.Context(), c)
+					if err != nil {
+						assert.ErrorIs(t, err, ErrClosed)
+						return
+					}
+					context.AfterFunc(g.Context(), func() { assert.NoError(t, g.Unlock()) })
+				}
+			}()
+			time.Sleep(time.Second)
+			require.NoError(t, c.Close(t.Context()))
+			requireIdle(t, c)
 		})
 		bubble(t, kind+", while the limiter is full", func(t *testing.T) {
 			r := newRig(t)
@@ -152,6 +183,28 @@ func TestOverloadLeavesNothing(t *testing.T) {
 		}
 		synctest.Wait()
 		require.Less(t, r.faults.Calls(faultstore.Acquire), callers, "the others wait in the limiter")
+		time.Sleep(time.Minute)
+		requireIdle(t, c)
+	})
+}
+
+func TestLoadSheddingLeavesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(Config{MaxInFlight: 10})
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Delay: 100 * time.Millisecond})
+		var rejected atomic.Int32
+		for n := range 1500 { // five times the capacity, for three seconds and in three of the limiter's queues
+			go func() {
+				ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond<<(n%3))
+				defer cancel()
+				if errors.Is(c.Do(ctx, fmt.Sprint(n), func(context.Context) error { return nil }), ErrOverloaded) {
+					rejected.Add(1)
+				}
+			}()
+			time.Sleep(2 * time.Millisecond)
+		}
+		require.Positive(t, rejected.Load())
 		time.Sleep(time.Minute)
 		requireIdle(t, c)
 	})
