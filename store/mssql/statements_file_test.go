@@ -15,8 +15,10 @@ func TestStatementsFile(t *testing.T) {
 	f := sqlfile.New(t, "These are the batches that leasehold sends to SQL Server, with the default table.\n\n"+
 		`A claim is one caller's request for one name. A "waiter_row" is a next-waiter row, which says who is next in line for a name. `+
 		"Durations are in milliseconds. LOCK_TIMEOUT is shown at its maximum, and is lower for short TTLs and for batches with several claims.\n\n"+
-		"Concurrent claims share a batch, which receives them as a JSON list with these keys: i index, n name, o owner, t TTL, m metadata, "+
-		"p name of the next-waiter row, b previous owner, w start of the wait.")
+		"A batch for several claims receives them as a JSON list with these keys: i index, n name, o owner, t TTL, m metadata, "+
+		"p name of the next-waiter row, b previous owner, w start of the wait.\n\n"+
+		"SET Metadata = Metadata changes no data. It locks the row and gives it a new RowVersion, which a grant uses as its fencing token. "+
+		"Some batches have an unused parameter, because without one, an error can block the driver's connection forever.")
 	const collation = "Latin1_General_100_BIN2"
 	s, b := newStatements(leases), newBatches(leases, variantOf(""), collation)
 	listSingleClaims(f, s)
@@ -63,7 +65,8 @@ func listSingleClaims(f *sqlfile.File, s *statements) {
 
 func listManyClaims(f *sqlfile.File, b *batches) {
 	f.Section("Locking and unlocking, for several claims")
-	f.Add("Lock.\n@p1 claims, @p2 their names and those of their next-waiter rows, @p3 number of claims", b.insertMany[0])
+	f.Add("Lock. The rows are inserted as expired and then made live, so that a NOLOCK read never sees a lease whose insert is rolled back. "+
+		"If a claim was not granted, the last statement reads the list in @p2.\n@p1 claims, @p2 their names and those of their next-waiter rows, @p3 number of claims", b.insertMany[0])
 	f.Add("Handoff.\n@p1 claims", b.handoffMany[0])
 	f.Add("Take or renew next-waiter rows.\n@p1 claims, @p2 time from which w counts, @p3 number of claims, @p4 lifetime", b.nextMany[0])
 	f.Add("Record when other waiters poll again.\n@p1 claims, with the time of the poll in w and the time between polls in t, @p2 time from which w counts", b.laterMany[0])

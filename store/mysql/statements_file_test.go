@@ -22,16 +22,23 @@ func TestStatementsFile(t *testing.T) {
 		"@name is the name of the lock.\n@waiter_row is the name of its next-waiter row, which says who is next in line.\n@owner is the owner ID.\n"+
 		"@other is a second owner ID, if the batch's comment mentions it.\n@note is the metadata.\n@ttl is the TTL in microseconds.\n"+
 		"@waited is how long the claim has waited, in microseconds.\n\n"+
-		"Concurrent claims share a batch, which receives the same seven values for each claim in the JSON list @claims. Strings are hex-encoded. "+
-		"A claim whose row was skipped may be sent again without SKIP LOCKED.")
+		"A batch for several claims receives the same seven values for each claim, in this order, in the JSON list @claims. Strings are hex-encoded. "+
+		"A claim whose row was skipped may be sent again without SKIP LOCKED.\n\n"+
+		"These parts occur in many batches:\n"+
+		"sql_safe_updates gets an invalid value on a read-only server, so that the batch fails there even for a privileged user.\n"+
+		"wait_timeout is one second during a transaction, so that the server rolls back if the batch fails while the client is frozen.\n"+
+		"@chosen lists the numbers of the claims that may write, and @rows returns the rows of all claims after the commit.\n"+
+		"The first insert into the table of tokens advances its AUTO_INCREMENT counter to the current time, and the second draws a fencing token. "+
+		"Both rows are deleted again, because only the counter matters.")
 	a, b := entry{name: "a", owner: "web/1", ttl: 30 * time.Second}, entry{name: "b", owner: "web/2", ttl: 30 * time.Second}
 	f.Section("Batches for one claim")
 	listBatches(f, leases, a)
+	var prepared []string
 	for _, block := range frequentBlocks(leases) {
-		f.Add("Outside a cluster, a MariaDB session prepares the block of Lock or Unlock once, and then executes it in the block's place.",
-			strings.Replace(block.prepare, literal(block.text), "'<BEGIN NOT ATOMIC ... END>'", 1), block.execute)
+		prepared = append(prepared, strings.Replace(block.prepare, literal(block.text), "'<BEGIN NOT ATOMIC ... END>'", 1), block.execute)
 	}
-	f.Section("Batches for several claims")
+	f.Add("Outside a cluster, a MariaDB session prepares the blocks of Lock and Unlock once, and then only executes them.", prepared...)
+	f.Section("Batches for several claims, in which each variable that a comment names is a value in @claims")
 	listBatches(f, leases, a, b)
 	f.Add("Sweep: delete expired rows in the background.", onLines(leases.fill(sweepSQL())))
 	f.Add("List a page of the names from @first to before @end.", onLines(f.Inline("SET @first = ")+"X'00', @end = X'ff', "+leases.fill(primaryOnly+pageSQL)))
@@ -117,10 +124,12 @@ func listDiagnostics(f *sqlfile.File, leases table) {
 	f.Add("Read the account's quotas.", f.Inline("SHOW CREATE USER CURRENT_USER()"))
 	f.Add("Read the size and the timeouts of a cluster.", f.Inline("SELECT 'all', @@wsrep_provider_options"),
 		f.Inline("SHOW STATUS LIKE 'wsrep_cluster_size'"), f.Inline("SHOW VARIABLES LIKE 'group_replication_member_expel_timeout'"))
+	var probes []string
 	for _, probe := range []string{"SELECT 1 FROM %s WHERE FALSE", "INSERT INTO %s VALUES ()", "UPDATE %s SET metadata = NULL WHERE FALSE", "DELETE FROM %s WHERE FALSE"} {
-		f.Add("Check a privilege by preparing a statement that is never run.", onLines(f.Inline("SET @probe = _utf8mb4 ")+
+		probes = append(probes, onLines(f.Inline("SET @probe = _utf8mb4 ")+
 			"'"+fmt.Sprintf(f.Inline(probe), leases)+"'"+f.Inline("; PREPARE probe FROM @probe; DEALLOCATE PREPARE probe; SELECT 1, 1")))
 	}
+	f.Add("Check each privilege by preparing a statement that is never run.", probes...)
 	f.Add("After a grant has timed out, test whether the tables are locked.", onLines(leases.fill(tableProbeSQL)))
 	f.Add("Test the same without writing.", onLines(leases.fill(awaitTablesSQL)), commitBlockersSQL)
 	f.Add("Find a locked row.", fmt.Sprintf(lockedRowSQL, leases, "l.name = @name", name))

@@ -54,7 +54,7 @@ const planSQL = `SELECT set_config('plan_cache_mode', 'force_generic_plan', true
 const batchSQL = `WITH claims AS MATERIALIZED (
 	SELECT c.*, l.* FROM (
 		SELECT c.* FROM (SELECT set_config('lock_timeout', $4, true)) AS setting,
-			unnest($1::text[], $2::text[], $3::{type}[]) WITH ORDINALITY AS c (wanted, claimant, more, n)
+			unnest($1::text[], $2::text[], $3::{type}[]) WITH ORDINALITY AS c (wanted, claimant, {third column}, n)
 		ORDER BY starts_with(wanted, {waiter prefix}), wanted COLLATE "C"
 	) AS c LEFT JOIN LATERAL (SELECT {columns of l} FROM {table} AS l WHERE l.name = c.wanted AND l.owner = c.claimant FOR {lock} {skip}) AS l ON true
 ), locked AS NOT MATERIALIZED (
@@ -103,7 +103,7 @@ const releaseAnySQL = batchSQL + `deleted AS (
 	DELETE FROM {table} WHERE name = ANY (ARRAY(SELECT name FROM locked))
 )
 SELECT n, CASE WHEN expires > now THEN 'done' ELSE 'lost' END, now, {columns}, p.own IS TRUE FROM clock, locked AS k LEFT JOIN LATERAL (
-	SELECT p.owner = k.owner AS own, CASE WHEN $5 <> '' THEN pg_notify($5, k.name) END FROM {table} AS p WHERE p.name = coalesce(nullif(k.more, ''), {waiter prefix} || k.name)
+	SELECT p.owner = k.owner AS own, CASE WHEN $5 <> '' THEN pg_notify($5, k.name) END FROM {table} AS p WHERE p.name = coalesce(nullif(k.waiter_row, ''), {waiter prefix} || k.name)
 		AND p.expires > clock.now
 ) AS p ON true` + restSQL
 
@@ -111,8 +111,8 @@ SELECT n, CASE WHEN expires > now THEN 'done' ELSE 'lost' END, now, {columns}, p
 // acquired. If the clock was set back, it counts from now instead. A row whose minimum hold is over is missing from the
 // result.
 const finishSQL = batchSQL + `kept AS (
-	UPDATE {table} AS l SET owner = ($5::text[])[k.n], renewed = clock.now, expires = least(k.acquired, clock.now) + k.more * interval '1 ms'
-	FROM locked AS k, clock WHERE l.name = ANY (ARRAY[k.name]) AND k.expires > clock.now AND k.acquired + k.more * interval '1 ms' > clock.now
+	UPDATE {table} AS l SET owner = ($5::text[])[k.n], renewed = clock.now, expires = least(k.acquired, clock.now) + k.min_hold * interval '1 ms'
+	FROM locked AS k, clock WHERE l.name = ANY (ARRAY[k.name]) AND k.expires > clock.now AND k.acquired + k.min_hold * interval '1 ms' > clock.now
 	RETURNING {columns of l}, k.n
 )
 SELECT n, 'done', now, {columns}, false FROM kept, clock` + restSQL
@@ -177,7 +177,7 @@ func newStatements(t table) *statements {
 	both := func(sql string, more ...string) versions {
 		return versions{skip: text(sql, append(more, "{skip}", "SKIP LOCKED")...), wait: text(sql, append(more, "{skip}", "")...)}
 	}
-	renewed := strings.NewReplacer("{row}", "k", "{now}", "clock.now", "{until}", "(clock.now + k.more * interval '1 ms')").Replace(lasting)
+	renewed := strings.NewReplacer("{row}", "k", "{now}", "clock.now", "{until}", "(clock.now + k.ttl * interval '1 ms')").Replace(lasting)
 	granted := strings.NewReplacer("{row}", "l", "{now}", "excluded.renewed", "{until}", "excluded.expires").Replace(lasting)
 	return &statements{
 		insert:     text(insertSQL),
@@ -186,9 +186,9 @@ func newStatements(t table) *statements {
 		release:    text(releaseSQL),
 		survey:     text(surveySQL),
 		poll:       both(pollSQL, "{lasting}", granted),
-		renew:      both(renewSQL, "{type}", "bigint", "{lock}", "NO KEY UPDATE", "{lasting}", renewed, "{commit}", durable),
-		releaseAny: both(releaseAnySQL, "{type}", "text", "{lock}", "UPDATE", "{commit}", durableIfNeeded),
-		finish:     both(finishSQL, "{type}", "bigint", "{lock}", "NO KEY UPDATE", "{commit}", durable),
+		renew:      both(renewSQL, "{third column}", "ttl", "{type}", "bigint", "{lock}", "NO KEY UPDATE", "{lasting}", renewed, "{commit}", durable),
+		releaseAny: both(releaseAnySQL, "{third column}", "waiter_row", "{type}", "text", "{lock}", "UPDATE", "{commit}", durableIfNeeded),
+		finish:     both(finishSQL, "{third column}", "min_hold", "{type}", "bigint", "{lock}", "NO KEY UPDATE", "{commit}", durable),
 		get:        text(getSQL), list: text(listSQL), breakLease: text(breakSQL), reopen: text(reopenSQL), inside: text(insideSQL), fence: text(fenceSQL), sweep: text(sweepSQL), look: text(lookSQL),
 	}
 }

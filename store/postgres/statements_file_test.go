@@ -12,7 +12,7 @@ func TestStatementsFile(t *testing.T) {
 	leases, err := Config{}.table()
 	require.NoError(t, err)
 	f := sqlfile.New(t, "These are the statements that leasehold sends to PostgreSQL, with the default table.\n\n"+
-		"A claim is one caller's request for one name. Concurrent claims share a statement, so most parameters are arrays with an element for each claim. "+
+		"A claim is one caller's request for one name. Concurrent claims are batched into one statement, so most parameters are arrays with an element for each claim. "+
 		`A "waiter_row" is a next-waiter row, which says who is next in line for a name. TTLs and waiting times are in milliseconds.`)
 	s := newStatements(leases)
 	listLocking(f, s)
@@ -21,6 +21,13 @@ func TestStatementsFile(t *testing.T) {
 	listDiagnostics(f, leases)
 	f.Check("SELECT pg_terminate_backend", "ALTER ROLE")
 }
+
+const pollParts = `
+seen reads the rows without locking them, and finds each name free, held, reserved for the next waiter, or done (in a minimum hold).
+granted locks and writes the rows of the free names, and left_line deletes the next-waiter rows of their new owners.
+refused picks one waiting claim for each next-waiter row, and next_waiters gives it that row unless another has waited longer.
+poll_times spreads out the next polls of the claims that are not next.
+commit_mode lets the commit skip the flush to disk if nothing was granted.`
 
 func listLocking(f *sqlfile.File, s *statements) {
 	const (
@@ -33,7 +40,7 @@ func listLocking(f *sqlfile.File, s *statements) {
 	f.Add("This goes first as well, once a stricter default isolation level has caused a conflict.", f.Inline(`SET transaction_isolation = 'read committed'`))
 	f.Add("Lock: grant the names that have no row and no waiter."+claims+"$6 lock timeout", s.insert)
 	f.Add("TryLock: grant free or expired names, and return the holders of the others."+claims+"$6 lock timeout", s.grant)
-	f.Add("Poll: grant a name, or get in line for it."+waits+claims+"$6 lock timeout, $7 waiting times, $8 whether each claim keeps waiting", s.poll.skip)
+	f.Add("Poll: grant a name, or get in line for it."+waits+pollParts+claims+"$6 lock timeout, $7 waiting times, $8 whether each claim keeps waiting", s.poll.skip)
 	f.Add("Handoff: give live rows to new owners."+claims+"$6 previous owners, $7 waiting times", s.handoff)
 	f.Add("Renew leases."+waits+"\n$1 names, $2 owners, $3 TTLs, $4 lock timeout", s.renew.skip)
 	f.Add("Unlock: delete the owners' rows, and notify their waiters."+releases, s.release)

@@ -36,9 +36,9 @@ PRAGMA synchronous = FULL;
 PRAGMA data_version;
 
 -- Find the free names for which a process waits. The parameters are the range of the names of next-waiter rows.
-SELECT metadata FROM leases AS place
+SELECT metadata FROM leases AS waiter_row
 WHERE name >= ? AND name < ? AND name NOT GLOB 'leasehold/next/ run/*'
-	AND metadata IS NOT NULL AND NOT EXISTS (SELECT 1 FROM leases WHERE name = place.metadata);
+	AND metadata IS NOT NULL AND NOT EXISTS (SELECT 1 FROM leases WHERE name = waiter_row.metadata);
 
 -- Sweep: look for expired rows.
 -- ?1 boot ID, ?2 boot clock, ?3 wall clock, ?4 and ?5 range of names
