@@ -26,9 +26,9 @@ import (
 // scene is a store whose rows never change.
 type scene struct {
 	store.Inspector
-	leases []store.Lease
-	places map[string]store.Lease
-	err    error
+	leases      []store.Lease
+	nextWaiters map[string]store.Lease
+	err         error
 }
 
 func (s scene) List(_ context.Context, prefix string) iter.Seq2[store.Lease, error] {
@@ -50,7 +50,7 @@ func (s scene) Get(_ context.Context, name string) (store.Lease, error) {
 }
 
 func (s scene) NextInLine(context.Context, []string) (map[string]store.Lease, error) {
-	return s.places, nil
+	return s.nextWaiters, nil
 }
 
 // lease returns a lease with a TTL of 30 s. age and left are in seconds.
@@ -81,8 +81,8 @@ func TestInChromium(t *testing.T) {
 	const markup = `"'></title><i>x</i><script>document.title = ""</script>`
 	long := strings.Repeat("W", 200)
 	s := scene{
-		leases: []store.Lease{lease(markup, markup, markup, 60, 20), lease(long, long, long, 60, 20), lease("job", "web1", "", 60, 20)},
-		places: map[string]store.Lease{markup: lease("", markup, "", 5, 1)},
+		leases:      []store.Lease{lease(markup, markup, markup, 60, 20), lease(long, long, long, 60, 20), lease("job", "web1", "", 60, 20)},
+		nextWaiters: map[string]store.Lease{markup: lease("", markup, "", 5, 1)},
 	}
 	server, show := stage(t, markup, s)
 	b.open(server.URL + "/admin/locks")
@@ -137,7 +137,7 @@ func TestPictures(t *testing.T) {
 			lease("settle/4711", "api-7d9f8b6c5d-x2x4z:1", "", 2, 28),
 			lease("thumbnails/batch-88", "worker-5:96", "", 410, 0),
 		},
-		places: map[string]store.Lease{"export/customers": lease("", "worker-4:211", "", 95, 1), "leader/scheduler": lease("", "web2:812", "", 86_000, 1)},
+		nextWaiters: map[string]store.Lease{"export/customers": lease("", "worker-4:211", "", 95, 1), "leader/scheduler": lease("", "web2:812", "", 86_000, 1)},
 	}
 	server, show := stage(t, "orders, production", s)
 	shoot := func(name, ready string, height int) {

@@ -87,7 +87,7 @@ func (p *page) fill(snap snapshot) {
 	for _, stored := range snap.leases {
 		l, label := jobs.AsShown(stored), snap.histories[stored.Name].Label(stored)
 		r := row{
-			Lease: l, Next: snap.places[l.Name], Label: label,
+			Lease: l, Next: snap.nextWaiters[l.Name], Label: label,
 			Bar:     max(l.Left-time.Since(snap.at), 0).Milliseconds(), // subtract the snapshot's age, or the bar would jump back as after a renewal
 			FullBar: max(l.Expires.Sub(l.Renewed).Milliseconds(), 1),
 		}

@@ -30,10 +30,10 @@ var (
 
 // snapshot is the data for one page, as it was read from the store.
 type snapshot struct {
-	leases []store.Lease
-	more   bool                   // more leases have the prefix than fit on the page
-	places map[string]store.Lease // the next-waiter rows, by name
-	at     time.Time
+	leases      []store.Lease
+	more        bool                   // more leases have the prefix than fit on the page
+	nextWaiters map[string]store.Lease // the next-waiter rows, by name
+	at          time.Time
 
 	jobs      []jobs.History
 	moreJobs  bool
@@ -120,7 +120,7 @@ func (r *reader) fetch(prefix string) (snap snapshot, err error) {
 		snap.leases = append(snap.leases, l)
 	}
 	snap.at = time.Now()
-	if snap.places, err = humanize.NextInLine(ctx, r.st, snap.leases); err != nil {
+	if snap.nextWaiters, err = humanize.NextInLine(ctx, r.st, snap.leases); err != nil {
 		return snap, err
 	}
 	err = snap.readJobs(ctx, r.st, prefix)

@@ -148,7 +148,7 @@ func (a *app) useHandle(
 		err = a.withClient(ctx, func(client *mutex.Client) error { return call(ctx, client, mutex.Handle(text)) })
 		held, _ := errors.AsType[*store.HeldError](err)
 		switch {
-		case held != nil && job.EnclosureIn(a.address.Environ(), held.Lease.Owner) == job.Attached:
+		case held != nil && job.EnclosureIn(a.address.Environ(), held.Lease.Owner) == job.Inside:
 			return h, usagef("this command runs under the handle, so it would wait for itself; release the lock after the run")
 		case errors.Is(err, store.ErrLost):
 			a.warnOfDefaultStore()

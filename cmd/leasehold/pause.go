@@ -123,10 +123,10 @@ func (a *app) waitToPause() func(*store.HeldError) error {
 	return func(held *store.HeldError) error {
 		enclosure := job.EnclosureIn(a.address.Environ(), held.Lease.Owner)
 		switch name := display.Quote(held.Lease.Name); {
-		case enclosure == job.Attached:
+		case enclosure == job.Inside:
 			return usagef("this command runs under %s, so it would wait for itself; pause the job after its run, or detach this command with setsid", name)
 		case held.Lease.Owner == holder:
-		case enclosure == job.Detached:
+		case enclosure == job.Daemon:
 			a.notices.Fault("waiting for the run of %s that started this command; if that run waits for this command, neither will end", name)
 		default:
 			a.notices.Tell("waiting, not paused yet: %s", display.RefusedBy(held))

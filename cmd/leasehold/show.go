@@ -93,11 +93,11 @@ func getAsPrinted(ctx context.Context, st store.Inspector, name string) (store.L
 func (a *app) nextInLine(ctx context.Context, st store.Inspector, warn func(string, ...any), held ...store.Lease) map[string]store.Lease {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
-	places, err := humanize.NextInLine(ctx, st, held)
+	nextWaiters, err := humanize.NextInLine(ctx, st, held)
 	if err != nil {
 		warn("cannot tell who is next: %s", a.brief(err))
 	}
-	return places
+	return nextWaiters
 }
 
 func (a *app) showAsText(l, next store.Lease, history jobs.History) error {

@@ -83,11 +83,11 @@ func NextInLine(ctx context.Context, st store.Inspector, held []store.Lease) (ma
 	for _, l := range held {
 		names = append(names, l.Name)
 	}
-	places, err := line.NextInLine(ctx, names)
+	nextWaiters, err := line.NextInLine(ctx, names)
 	for _, l := range held {
-		if places[l.Name].Owner == l.Owner { // the holder's own next-waiter row can outlast its grant
-			delete(places, l.Name)
+		if nextWaiters[l.Name].Owner == l.Owner { // the holder's own next-waiter row can outlast its grant
+			delete(nextWaiters, l.Name)
 		}
 	}
-	return places, err
+	return nextWaiters, err
 }

@@ -85,10 +85,10 @@ func (list *List) addNext() {
 	if list.Next == nil || len(list.leases) == 0 {
 		return
 	}
-	t, places, notes := &list.table, list.Next(list.leases), len(listColumns)-1
+	t, nextWaiters, notes := &list.table, list.Next(list.leases), len(listColumns)-1
 	rows := t.rows[len(t.rows)-len(list.leases):]
 	if len(t.columns) == len(listColumns) {
-		if !slices.ContainsFunc(list.leases, func(l store.Lease) bool { return places[l.Name].Owner != "" }) {
+		if !slices.ContainsFunc(list.leases, func(l store.Lease) bool { return nextWaiters[l.Name].Owner != "" }) {
 			return
 		}
 		t.columns, t.longest = slices.Insert(slices.Clone(listColumns), notes, column{cut: cutMiddles, least: 8}), nil
@@ -96,7 +96,7 @@ func (list *List) addNext() {
 		rows = t.rows[1:]
 	}
 	for i, l := range list.leases {
-		rows[i] = slices.Insert(rows[i], notes, cell{text: Instance(places[l.Name].Owner)})
+		rows[i] = slices.Insert(rows[i], notes, cell{text: Instance(nextWaiters[l.Name].Owner)})
 	}
 }
 

@@ -29,7 +29,7 @@ type group interface {
 	Signal(syscall.Signal) error
 	EndLeftovers(syscall.Signal)
 	Kill()
-	Detach()
+	Disown()
 	Close()
 }
 

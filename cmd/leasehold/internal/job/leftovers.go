@@ -25,7 +25,7 @@ type leftovers struct {
 	lookedAt time.Duration       // when they were last listed, counted from the command's exit
 	seen     []procgroup.Process // the result of that listing
 	askedAt  time.Time           // when they were sent SIGTERM
-	detached bool
+	disowned bool
 }
 
 // checkLeftovers ends the processes that outlive the command. They get a moment to finish, then SIGTERM, and then
@@ -33,7 +33,7 @@ type leftovers struct {
 // starting them was presumably its purpose.
 func (c *command) checkLeftovers() {
 	l, since := &c.leftovers, time.Since(c.exitedAt)
-	if c.exited == nil || c.killed() || l.detached || !c.due(l.lookedAt+lookInterval-since) {
+	if c.exited == nil || c.killed() || l.disowned || !c.due(l.lookedAt+lookInterval-since) {
 		return
 	}
 	before := l.seen
@@ -48,9 +48,9 @@ func (c *command) checkLeftovers() {
 	}
 	switch {
 	case byItself && onlyDaemons(before) && onlyDaemons(l.seen): // A single listing can miss a process whose parent is just exiting.
-		l.detached = true
+		l.disowned = true
 		c.Notices.Tell("the command has started daemons, which run on without the lock: %s", named(l.seen))
-		c.group.Detach()
+		c.group.Disown()
 	case l.askedAt.IsZero() && since >= min(allowed, c.Grace):
 		l.askedAt = time.Now()
 		if len(work) > 0 {

@@ -110,7 +110,7 @@ type fakeGroup struct {
 func (g *fakeGroup) Deadline(time.Duration) error   { return nil }
 func (g *fakeGroup) Events() <-chan procgroup.Event { return g.events }
 func (g *fakeGroup) Kill()                          { _ = g.Signal(syscall.SIGKILL) }
-func (g *fakeGroup) Detach()                        { g.events <- procgroup.Event{Kind: procgroup.Gone} }
+func (g *fakeGroup) Disown()                        { g.events <- procgroup.Event{Kind: procgroup.Gone} }
 func (g *fakeGroup) Close()                         {}
 
 func (g *fakeGroup) Exec(_, _ []string) error {

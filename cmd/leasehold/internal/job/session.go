@@ -22,13 +22,13 @@ type Enclosure int
 
 // The relations between a process and a run.
 const (
-	Outside  Enclosure = iota // the run did not start this process
-	Attached                  // the process is part of the run's command, so the lock is not released before it ends
-	Detached                  // the command started the process in a session of its own, so it may outlive the run
+	Outside Enclosure = iota // the run did not start this process
+	Inside                   // the process is part of the run's command, so the lock is not released before it ends
+	Daemon                   // the command started the process in a session of its own, so it may outlive the run
 )
 
 // EnclosureIn returns how this process, whose environment is env, relates to the run with the given owner ID. Earlier
-// releases do not pass on their session, so all processes under their runs count as attached.
+// releases do not pass on their session, so all processes under their runs count as inside.
 func EnclosureIn(env environ.List, owner string) Enclosure {
 	if !slices.Contains(EnclosingOwners(env), owner) {
 		return Outside
@@ -36,8 +36,8 @@ func EnclosureIn(env environ.List, owner string) Enclosure {
 	sessions, _ := env.Lookup(sessionsVar)
 	for line := range strings.SplitSeq(sessions, "\n") {
 		if session, of, _ := strings.Cut(line, " "); of == owner && session != strconv.Itoa(sessionID()) {
-			return Detached
+			return Daemon
 		}
 	}
-	return Attached
+	return Inside
 }

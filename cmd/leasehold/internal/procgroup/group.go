@@ -31,7 +31,7 @@ type Group struct {
 	deadline time.Duration
 	started  bool
 	killed   bool
-	detached bool
+	disowned bool
 	gone     bool // the tree is closed, so its process IDs may have been reused
 }
 
@@ -56,7 +56,7 @@ func Start(streams [3]*os.File) (*Group, error) {
 		}
 	case <-time.After(startLimit):
 	}
-	g.Detach()
+	g.Disown()
 	g.Close()
 	return nil, errors.New("start supervisor: it does not respond")
 }
@@ -153,10 +153,10 @@ func (g *Group) Kill() {
 	})
 }
 
-// Detach ends the supervision, and leaves the group's daemons running. The Gone event follows.
-func (g *Group) Detach() {
+// Disown ends the supervision, and leaves the group's daemons running. The Gone event follows.
+func (g *Group) Disown() {
 	_ = g.unlessGone(func() error {
-		g.detached = true
+		g.disowned = true
 		g.tree.killSupervisor()
 		return nil
 	})
@@ -202,7 +202,7 @@ func (g *Group) watch() {
 	close(g.replies)
 
 	g.mu.Lock()
-	abandoned := !empty && !g.detached
+	abandoned := !empty && !g.disowned
 	var cause error
 	switch {
 	case g.killed:

@@ -120,7 +120,7 @@ func TestLeftovers(t *testing.T) {
 		})
 	}
 
-	t.Run("a daemon is spared, and can be detached", func(t *testing.T) {
+	t.Run("a daemon is spared, and can be disowned", func(t *testing.T) {
 		tl := startTool(t, nil)
 		tl.start()
 		daemon := tl.startWorker("setsid WORK &")
@@ -131,7 +131,7 @@ func TestLeftovers(t *testing.T) {
 		left := tl.do(order{Do: "processes"}).Left
 		require.Len(t, left, 1)
 		assert.True(t, left[0].Daemon)
-		tl.do(order{Do: "detach"})
+		tl.do(order{Do: "disown"})
 		assert.Empty(t, tl.event(procgroup.Gone).Err)
 		tl.do(order{Do: "close"})
 		eventually(t, "the daemon sleeps", func() bool { return state(daemon) == 'S' })

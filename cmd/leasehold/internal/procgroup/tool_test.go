@@ -110,8 +110,8 @@ func (s *toolSide) obey(o order) (r report) {
 		s.group.Kill()
 	case "end leftovers":
 		s.group.EndLeftovers(o.Signal)
-	case "detach":
-		s.group.Detach()
+	case "disown":
+		s.group.Disown()
 	case "processes":
 		r.Left = s.group.Processes()
 	case "close":
