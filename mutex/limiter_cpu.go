@@ -17,9 +17,11 @@ import (
 // it before they take Client.mu. Responses and Unlock calls therefore never wait for that mutex behind thousands of
 // callers, and handlers never wait behind a batch job.
 //
-// If the client's own CPU is the bottleneck, callers queue here, where the limiter cannot see them. They would reach it
-// with too little time left, and waste the CPU. So a crowded cpuLimiter rejects callers just as a full queue does.
-// Tests on fake time cannot show this effect, but BenchmarkOverload does.
+// While the queue is full, [Client.admit] rejects callers before they cost any CPU time. Tests on fake time cannot show the
+// need for that, but without it, BenchmarkOverload serves almost no request at twice the peak load.
+//
+// At still higher loads, callers queue here, where the limiter cannot see them. They would reach it with too little time
+// left, and waste the CPU. So a crowded cpuLimiter rejects callers just as a full queue does.
 type cpuLimiter struct {
 	mu      sync.Mutex
 	full    atomic.Bool  // the latest result of [limiter.Limiter.Full] for this queue
