@@ -166,7 +166,8 @@ func (a *adoption) attempt(ctx context.Context, first bool) result {
 		return result{err: grant.Err}
 	}
 	c.hold(a.waiter, t, a.timing, grant, func(*heldLock) {})
-	return <-a.waiter.result
+	<-a.waiter.done
+	return a.waiter.result
 }
 
 // availableRow returns the row if the call may take it over.

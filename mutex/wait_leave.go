@@ -22,7 +22,8 @@ func (c *Client) leave(cpu *cpuLimiter, l *waitList, w *waiter) error {
 	if why != nil {
 		return why
 	}
-	r := <-w.result
+	<-w.done
+	r := w.result
 	if r.err == nil { // the grant arrived just as the caller gave up
 		c.tasks.start(func() { r.held.giveBack(r.guard) })
 		return &store.UnavailableError{Op: "acquire", Err: errTooLate}
@@ -44,7 +45,7 @@ func (l *waitList) remove(w *waiter) (why error) {
 // refuse ends the waits of some callers with an error. It is called with Client.mu held.
 func (l *waitList) refuse(err error, callers ...*queue.Caller) {
 	for _, caller := range callers {
-		l.drop(caller).result <- result{err: err}
+		l.drop(caller).finish(result{err: err})
 	}
 }
 

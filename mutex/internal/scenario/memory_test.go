@@ -58,7 +58,7 @@ func TestFreeNameNeedsFewAllocations(t *testing.T) {
 	})
 	require.NoError(t, err)
 	t.Logf("%v allocations for a Lock and its Unlock", allocations)
-	assert.LessOrEqual(t, allocations, 95.0)
+	assert.LessOrEqual(t, allocations, 94.0)
 	require.NoError(t, locks.Close(t.Context()))
 }
 
