@@ -91,22 +91,6 @@ func WithIsolation(level sql.IsolationLevel) Option {
 	}
 }
 
-// applyTo gives a new guard what its DoTx needs to know about the call. callers are the guards that the call's context
-// carries.
-func (o *options) applyTo(g *Guard, callers []*Guard) {
-	if o.isolation != nil {
-		link.Of(g).SetIsolation(*o.isolation)
-	}
-	if o.parent == nil || len(callers) == 0 {
-		return // the guard's own context carries all enclosing locks
-	}
-	linked := make([]link.Guard, len(callers))
-	for i, caller := range callers {
-		linked[i] = link.Of(caller)
-	}
-	link.Of(g).AddCallers(linked)
-}
-
 func (c *Client) logNestedTx() {
 	c.events.warn("a DoTx runs inside another one, and commits by itself: the outer rollback does not undo it, " +
 		"and it hangs if it needs a row that the outer one has changed; pass the outer transaction on instead")

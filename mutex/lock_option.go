@@ -3,10 +3,13 @@ package mutex
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
+	"github.com/aaravsoft/leasehold/internal/client/link"
 	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
@@ -150,4 +153,52 @@ func WithParent(parent context.Context) Option {
 // bad records that an option was given an invalid duration. Lock reports all such errors together.
 func (o *options) bad(option string, d time.Duration, must string) {
 	o.errs = append(o.errs, fmt.Errorf("%w %s: %v; %s", store.ErrInvalid, option, d, must))
+}
+
+// applyTo gives a new guard what its DoTx needs to know about the call. callers are the guards that the call's context
+// carries.
+func (o *options) applyTo(g *Guard, callers []*Guard) {
+	if o.isolation != nil {
+		link.Of(g).SetIsolation(*o.isolation)
+	}
+	if o.parent == nil || len(callers) == 0 {
+		return // the guard's own context carries all enclosing locks
+	}
+	linked := make([]link.Guard, len(callers))
+	for i, caller := range callers {
+		linked[i] = link.Of(caller)
+	}
+	link.Of(g).AddCallers(linked)
+}
+
+// applyOptions is a function of its own so that o moves to the heap only in calls that have options.
+func applyOptions(o options, opts []Option) options {
+	for _, opt := range opts {
+		if opt != nil {
+			opt(&o)
+		}
+	}
+	return o
+}
+
+// resolve fills o from the configuration and the options of one call, and returns the timing of its lock.
+func (o *options) resolve(cfg Config, opts []Option) (timing, error) {
+	*o = options{ttl: cfg.TTL, wait: -1, history: -1}
+	if len(opts) > 0 {
+		*o = applyOptions(*o, opts)
+	}
+	if o.minHold > 0 && o.wait < 0 {
+		o.storeWait = jobs.StoreWait(o.minHold)
+		o.wait = 0 // otherwise a later instance would wait until the hold ends, and run the job again
+	} else if o.standby {
+		o.wait = -1
+	}
+	t := cfg.timing(o.ttl)
+	if err := errors.Join(o.errs...); err != nil {
+		return t, err
+	}
+	if t.ttl == cfg.TTL {
+		return t, nil // New has checked it
+	}
+	return t, cfg.validate(t, "WithTTL")
 }

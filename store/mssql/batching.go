@@ -43,8 +43,8 @@ func newOperation[R, A any](p *pool, op string, priority budget.Priority,
 			_, err := p.texts(ctx, priority)
 			return err
 		},
-		// A lone caller is sent on its own while the collation is unknown, so that a program that takes one lock does
-		// not pay a round trip to read it.
+		// A lone caller is sent on its own while the collation is unknown, so that the first lock of a program does
+		// not wait for the round trip that reads it.
 		Apart: func(r R, lone bool) bool { return lone && p.batches.Load() == nil || !p.fitsJSON(claim(r)) },
 	})
 }

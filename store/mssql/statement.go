@@ -55,7 +55,7 @@ const (
 )
 
 // insertSQL inserts a row if the name has neither a lease nor a next-waiter row, and then reads both. It is the only
-// statement that a Lock of a free name needs. If either row exists, [store.Decide] says what that means, and takeSQL
+// statement that an uncontended Lock needs. If either row exists, [store.Decide] says what that means, and takeSQL
 // may follow. The batch is kept short because Babelfish compiles it on every execution.
 //
 // The primary key decides which of several concurrent claims gets the name, so the NOLOCK reads do not affect safety.

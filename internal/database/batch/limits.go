@@ -19,5 +19,5 @@ const (
 
 // IsPoll reports whether a claim has already waited for its name. Polls have a queue of their own, because those for many
 // names arrive together, and must not delay the Lock of a free name. The threshold is not zero because even the first
-// request of a Lock has waited for some microseconds.
+// request for a name of a set has waited for some microseconds.
 func IsPoll(c store.Claim) bool { return c.Waited >= time.Millisecond }

@@ -23,7 +23,7 @@ type Call[T any] struct {
 	check    func(*Call[T], T) (T, error) // looks for bugs of the store in a successful result; may be nil
 	receiver Receiver[T]
 
-	// These are set by start, and constant afterward.
+	// These are set by setTimeout, and constant afterward.
 	parent   context.Context // the caller's context
 	timeout  time.Duration
 	deadline time.Time // the deadline of the store's context
