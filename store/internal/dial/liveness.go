@@ -46,6 +46,7 @@ type Monitor struct {
 	takeIdle func() (pings []Ping, full bool)
 	life     context.Context
 	pings    sync.WaitGroup
+	taking   chan struct{} // full while a check takes the idle connections
 
 	mu      sync.Mutex
 	overdue time.Duration // how long a call may take
@@ -59,7 +60,7 @@ type Monitor struct {
 // takeIdle takes all idle connections out of the pool, and returns a Ping for each of them. It also reports whether the
 // pool has reached its maximum size.
 func NewMonitor(life context.Context, takeIdle func() (pings []Ping, full bool)) *Monitor {
-	return &Monitor{life: life, takeIdle: takeIdle, overdue: minOverdue}
+	return &Monitor{life: life, takeIdle: takeIdle, taking: make(chan struct{}, 1), overdue: minOverdue}
 }
 
 // Watch records that a call has begun. The caller must call done when the call has ended.
@@ -80,17 +81,16 @@ func (m *Monitor) Watch() (done func()) {
 // Check pings the idle connections, unless that has already been done since an overdue call began. It waits briefly for the
 // first ping, so that the caller can use a live connection instead of opening another one.
 func (m *Monitor) Check(began time.Time) {
-	m.mu.Lock()
-	if m.stopped || !m.checked.Before(began) {
-		m.mu.Unlock()
+	// The timer of Watch and the budget's probe often get here together. The second of them must wait until the first has
+	// taken the idle connections, or the probe could get a dead one.
+	m.taking <- struct{}{}
+	if !m.beginCheck(began) {
+		<-m.taking
 		return
 	}
-	m.checked = time.Now()
-	m.pings.Add(1)
-	m.mu.Unlock()
 	defer m.pings.Done()
-
 	pings, full := m.takeIdle()
+	<-m.taking
 	if len(pings) == 0 {
 		return
 	}
@@ -109,6 +109,18 @@ func (m *Monitor) Check(began time.Time) {
 		})
 	}
 	<-first.Done()
+}
+
+// beginCheck reports whether a check is due for a call that began at the given time. If so, it adds the check to m.pings.
+func (m *Monitor) beginCheck(began time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.stopped || !m.checked.Before(began) {
+		return false
+	}
+	m.checked = time.Now()
+	m.pings.Add(1)
+	return true
 }
 
 // MayPurge reports whether the idle connections of an application's pool may be closed now, because one of them has led to a

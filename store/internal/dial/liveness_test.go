@@ -71,6 +71,24 @@ func TestChecksAreAtLeastASecondApart(t *testing.T) {
 	})
 }
 
+func TestNoCheckReturnsWhileDeadConnectionsAreInThePool(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var taken atomic.Bool
+		m := NewMonitor(t.Context(), func() ([]Ping, bool) {
+			time.Sleep(time.Millisecond)
+			taken.Store(true)
+			return nil, false
+		})
+		began := time.Now()
+		defer m.Watch()()
+		time.Sleep(minOverdue)
+		synctest.Wait() // until the overdue call has started a check
+		m.Check(began)
+		assert.True(t, taken.Load())
+		m.Stop()
+	})
+}
+
 func TestStopWaitsForPings(t *testing.T) {
 	for full, timeout := range map[bool]time.Duration{false: limits.Silence, true: fullPoolTimeout} {
 		synctest.Test(t, func(t *testing.T) {
