@@ -397,7 +397,7 @@ func TestHeldLocksKeepTheirShareOfThePool(t *testing.T) {
 		open func(t *testing.T, sim *mssqlsim.Server) *mssql.Store
 		most int
 	}{
-		"the store's own pool: one, and two probes because the first has read the collation": {func(t *testing.T, sim *mssqlsim.Server) *mssql.Store { return ready(t, sim) }, 3},
+		"the store's own pool: one, and a probe": {func(t *testing.T, sim *mssqlsim.Server) *mssql.Store { return ready(t, sim) }, 2},
 		"the application's pool of three: all but one": {func(t *testing.T, sim *mssqlsim.Server) *mssql.Store {
 			db := database(t, sim)
 			db.SetMaxOpenConns(3)
@@ -413,6 +413,7 @@ func TestHeldLocksKeepTheirShareOfThePool(t *testing.T) {
 			st := test.open(t, sim)
 			held := claim("held", time.Minute)
 			grant(t, st, held)
+			synctest.Wait() // for the sweep
 			hanging := sim.Wire.Inject(tds.Fault{Match: acquisitions, Place: tds.AtRequest, Effect: tds.Silence()})
 			ctx, cancel := context.WithCancel(t.Context())
 			var wait sync.WaitGroup

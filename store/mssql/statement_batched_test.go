@@ -19,6 +19,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
 
@@ -279,7 +280,8 @@ func TestReleasesOfLockedRowsLeaveRoomForOthers(t *testing.T) {
 			grant(t, r, free)
 			began := time.Now()
 			assert.NoError(t, r.release(free))
-			assert.Less(t, time.Since(began), 70*time.Millisecond, "beside %d locked rows", i+1)
+			// If the blocked releases have all sessions, this one first waits for those, and then opens another.
+			assert.Less(t, time.Since(began), budget.Patience+20*time.Millisecond, "beside %d locked rows", i+1)
 		}
 		require.NoError(t, tx.Commit())
 		blocked.Wait()

@@ -17,9 +17,11 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine/sqlerr"
+	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -109,8 +111,27 @@ func TestHandoff(t *testing.T) {
 		next.Predecessor = holder.Owner
 		began := time.Now()
 		grant(t, st, next)
-		assert.Less(t, time.Since(began), 100*time.Millisecond)
+		assert.LessOrEqual(t, time.Since(began), budget.Patience, "the time after which it may open another session")
 		require.NoError(t, tx.Commit())
+	})
+
+	bubble(t, "it has the priority of a release when acquisitions hang", func(t *testing.T) {
+		sim := server(t)
+		st, holder, next := ready(t, sim), claim("job", time.Hour), claim("job", time.Hour)
+		grant(t, st, holder)
+		synctest.Wait() // for the sweep
+		var others sync.WaitGroup
+		defer others.Wait()
+		hanging := sim.Wire.Inject(tds.Fault{Match: acquisitions, Place: tds.AtRequest, Effect: tds.Silence(), Times: 2})
+		defer hanging.Off()
+		for i := range 2 { // the first has the only session, and the second is the budget's probe
+			others.Go(func() { _, _ = st.Acquire(t.Context(), claim(fmt.Sprint("hanging ", i), time.Hour)) })
+			require.NoError(t, hanging.Reached(t.Context(), i+1))
+		}
+		next.Predecessor = holder.Owner
+		began := time.Now()
+		grant(t, st, next)
+		assert.Equal(t, budget.LongStall, time.Since(began))
 	})
 
 	bubble(t, "the token is drawn when the row is locked", func(t *testing.T) {
