@@ -14,7 +14,10 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-func isRecordOfJob(c store.Claim) bool { return c.Record && strings.Contains(c.Name, "job") }
+// recordsOfJob is the prefix of the records of the lock "job". The rest of a record's name is random, and can spell "job" too.
+const recordsOfJob = store.Records + "job"
+
+func isRecordOfJob(c store.Claim) bool { return c.Record && strings.HasPrefix(c.Name, recordsOfJob) }
 
 func TestOnceTellsRunsFromOtherHolders(t *testing.T) {
 	bubble(t, "a handle is no run, however long it lasts", func(t *testing.T) {

@@ -288,7 +288,7 @@ func TestDefaultHistoryOnStoresOfUsers(t *testing.T) {
 		"a prefix does not reveal them":     {func(m *memory.Store) store.Store { return tenant{m} }, nil, 1, 1},
 		"escaped names are read again":      {func(m *memory.Store) store.Store { return escaping{m} }, WithHistory(time.Hour), 2, 1},
 		"also by default":                   {func(m *memory.Store) store.Store { return escaping{m} }, nil, 2, 1},
-		"a wrapper may allow only its jobs": {allowing(func(name string) bool { return strings.Contains(name, "job") }), nil, 1, 1},
+		"a wrapper may allow only its jobs": {allowing(func(name string) bool { return name == "job" || strings.HasPrefix(name, recordsOfJob) }), nil, 1, 1},
 		"or only its locks":                 {allowing(func(name string) bool { return name == "job" }), nil, 1, 0},
 		"a store may refuse their TTL": {func(m *memory.Store) store.Store {
 			return intercepted{m, func(c store.Claim, apply func()) error {
