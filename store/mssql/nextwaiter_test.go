@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine/sqlerr"
@@ -96,22 +97,26 @@ func TestNextWaiterRows(t *testing.T) {
 		require.NoError(t, tx.Rollback())
 	})
 
-	t.Run("two claims that start waiting at the same time", func(t *testing.T) {
+	bubble(t, "two claims that start waiting at the same time", func(t *testing.T) {
 		sim, st := start(t)
 		gate := sim.Node.Gate(engine.BeforeStatement, engine.Match{Contains: "AcquiredAtUtc = @p3"})
 		defer gate.Open()
+		claims := [2]store.Claim{waiter(time.Second), waiter(2 * time.Second)}
 		var responses [2]chan error
 		for n := range responses {
 			responses[n] = make(chan error, 1)
 			go func() {
-				_, err := st.Acquire(t.Context(), waiter(time.Duration(1+n)*time.Second))
+				_, err := st.Acquire(t.Context(), claims[n])
 				responses[n] <- err
 			}()
 			<-gate.Arrived()
 		}
 		gate.Open()
 		short, long := refusal(t, <-responses[0]), refusal(t, <-responses[1])
-		assert.True(t, long.Next)
+		if !long.Next { // both have tried to insert the row, and the primary key has rejected this one
+			assert.Equal(t, limits.ShortestPause, long.Again)
+			assert.True(t, refused(t, st, claims[1]).Next, "at its next poll")
+		}
 		assert.True(t, short.Next || short.Again > 0, "the refusal says when to ask again, unless the claim is next")
 	})
 }

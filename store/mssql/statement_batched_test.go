@@ -20,6 +20,7 @@ import (
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/budget"
+	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
 
@@ -269,6 +270,8 @@ func TestNeighborsOfAFailedClaimAreStillBatched(t *testing.T) {
 }
 
 func TestReleasesOfLockedRowsLeaveRoomForOthers(t *testing.T) {
+	// At worst, the release ahead in the queue waits for a session and then for its row, and this one waits for a session too.
+	const longest = budget.Patience + sqlpool.BatchWait + budget.Patience + 20*time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		r := newBatching(t)
 		tx := begin(t, database(t, r.sim), sql.LevelReadCommitted)
@@ -280,8 +283,7 @@ func TestReleasesOfLockedRowsLeaveRoomForOthers(t *testing.T) {
 			grant(t, r, free)
 			began := time.Now()
 			assert.NoError(t, r.release(free))
-			// If the blocked releases have all sessions, this one first waits for those, and then opens another.
-			assert.Less(t, time.Since(began), budget.Patience+20*time.Millisecond, "beside %d locked rows", i+1)
+			assert.Less(t, time.Since(began), longest, "beside %d locked rows", i+1)
 		}
 		require.NoError(t, tx.Commit())
 		blocked.Wait()
