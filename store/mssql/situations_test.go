@@ -53,6 +53,7 @@ func TestFleet(t *testing.T) {
 				},
 				StallCommits: func() func() { return sim.Node.Gate(engine.BeforeCommit, engine.Match{}).Open },
 				Restart:      func() { sim.Disconnect(tds.RST) },
+				FakeTime:     true,
 			}.Test(t)
 		})
 	}
