@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -83,6 +84,9 @@ func (r *fleetRun) request(c *mutex.Client) {
 
 // disturb injects a fault. As in a real service, requests keep arriving although the earlier ones have not returned.
 func (r *fleetRun) disturb(fault string, begin func() (undo func())) {
+	if r.FakeTime {
+		synctest.Wait() // for the first sweeps, which would otherwise succeed during a commit stall and earn a second probe
+	}
 	undo := begin()
 	began := time.Now()
 	var requests sync.WaitGroup
