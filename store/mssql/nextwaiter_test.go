@@ -3,12 +3,12 @@ package mssql_test
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine/sqlerr"
@@ -101,22 +101,22 @@ func TestNextWaiterRows(t *testing.T) {
 		sim, st := start(t)
 		gate := sim.Node.Gate(engine.BeforeStatement, engine.Match{Contains: "AcquiredAtUtc = @p3"})
 		defer gate.Open()
-		claims := [2]store.Claim{waiter(time.Second), waiter(2 * time.Second)}
 		var responses [2]chan error
 		for n := range responses {
 			responses[n] = make(chan error, 1)
 			go func() {
-				_, err := st.Acquire(t.Context(), claims[n])
+				_, err := st.Acquire(t.Context(), waiter(time.Duration(1+n)*time.Second))
 				responses[n] <- err
 			}()
 			<-gate.Arrived()
+			synctest.Wait()
 		}
+		// Both have seen no next waiter. They write in turn, because the primary key would reject one of two concurrent inserts.
+		gate.Step()
+		synctest.Wait()
 		gate.Open()
 		short, long := refusal(t, <-responses[0]), refusal(t, <-responses[1])
-		if !long.Next { // both have tried to insert the row, and the primary key has rejected this one
-			assert.Equal(t, limits.ShortestPause, long.Again)
-			assert.True(t, refused(t, st, claims[1]).Next, "at its next poll")
-		}
+		assert.True(t, long.Next)
 		assert.True(t, short.Next || short.Again > 0, "the refusal says when to ask again, unless the claim is next")
 	})
 }

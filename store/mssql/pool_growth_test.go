@@ -140,19 +140,13 @@ func TestPoolsGrowWithoutStallingTheServer(t *testing.T) {
 	})
 }
 
-// TestABusyProcessSoonHasASecondConnection watches the pool while the handlers run. The count at the end would prove
-// nothing, because the pool closes the second connection again if the handlers happen to take turns on the first one.
 func TestABusyProcessSoonHasASecondConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := open(t, coldServer(t))
-		var watcher sync.WaitGroup
-		defer watcher.Wait()
-		watcher.Go(func() {
-			assert.Eventually(t, func() bool { return mssql.Connections(st) == 2 }, startUp, 100*time.Millisecond)
-		})
+		mssql.KeepSurplus(st) // or the pool closes the second connection again if the handlers happen to take turns
 		_, failed := service{handlers: 8, processes: []*mssql.Store{st}, work: 300 * time.Millisecond, window: time.Second}.run(t)
 		assert.Zero(t, failed, "failed Unlocks")
-		assert.LessOrEqual(t, mssql.Connections(st), 2)
+		assert.Equal(t, 2, mssql.Connections(st))
 	})
 }
 

@@ -19,8 +19,6 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
-	"github.com/aaravsoft/leasehold/store/internal/budget"
-	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
 
@@ -270,10 +268,11 @@ func TestNeighborsOfAFailedClaimAreStillBatched(t *testing.T) {
 }
 
 func TestReleasesOfLockedRowsLeaveRoomForOthers(t *testing.T) {
-	// At worst, the release ahead in the queue waits for a session and then for its row, and this one waits for a session too.
-	const longest = budget.Patience + sqlpool.BatchWait + budget.Patience + 20*time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		r := newBatching(t)
+		for range 3 { // these bursts make the budget grow, so that no release below waits for that
+			atOnce(64, func(int) { _, _ = r.Get(t.Context(), "warm") })
+		}
 		tx := begin(t, database(t, r.sim), sql.LevelReadCommitted)
 		var blocked sync.WaitGroup
 		for i := range 20 {
@@ -283,7 +282,7 @@ func TestReleasesOfLockedRowsLeaveRoomForOthers(t *testing.T) {
 			grant(t, r, free)
 			began := time.Now()
 			assert.NoError(t, r.release(free))
-			assert.Less(t, time.Since(began), longest, "beside %d locked rows", i+1)
+			assert.Less(t, time.Since(began), 70*time.Millisecond, "beside %d locked rows", i+1)
 		}
 		require.NoError(t, tx.Commit())
 		blocked.Wait()

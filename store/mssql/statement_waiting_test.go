@@ -108,10 +108,11 @@ func TestHandoff(t *testing.T) {
 			})
 		}
 		time.Sleep(3500 * time.Millisecond)
+		require.NoError(t, renew(t, st, holder).Err) // if the claims have all sessions, the budget grows now
 		next.Predecessor = holder.Owner
 		began := time.Now()
 		grant(t, st, next)
-		assert.LessOrEqual(t, time.Since(began), budget.Patience, "the time after which it may open another session")
+		assert.Less(t, time.Since(began), 100*time.Millisecond)
 		require.NoError(t, tx.Commit())
 	})
 

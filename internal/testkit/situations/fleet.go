@@ -35,7 +35,7 @@ type Fleet struct {
 	// Restart ends all sessions, and returns when the server accepts new ones.
 	Restart func()
 
-	// FakeTime is true if the test runs in a synctest bubble, where the speed of the machine does not matter.
+	// FakeTime is true if the test runs in a synctest bubble.
 	FakeTime bool
 }
 
@@ -85,7 +85,7 @@ func (r *fleetRun) request(c *mutex.Client) {
 // disturb injects a fault. As in a real service, requests keep arriving although the earlier ones have not returned.
 func (r *fleetRun) disturb(fault string, begin func() (undo func())) {
 	if r.FakeTime {
-		synctest.Wait() // for the first sweeps, which would otherwise succeed during a commit stall and earn a second probe
+		synctest.Wait() // for the first sweeps, because a store allows a second probe if its sweep succeeds during a stall
 	}
 	undo := begin()
 	began := time.Now()
@@ -97,27 +97,21 @@ func (r *fleetRun) disturb(fault string, begin func() (undo func())) {
 		time.Sleep(requestEvery)
 	}
 	// If the machine is so busy that calls take seconds, the stores rightly open further sessions for their releases.
-	onTime := func() bool { return time.Since(began) < stall*5/2 }
-	if sessions := r.Sessions(); onTime() {
-		r.checkSessions(sessions, "during "+fault)
+	check := func(when string) (onTime bool) {
+		n, sessions, took := len(r.clients), r.Sessions(), time.Since(began)
+		r.t.Logf("%s %s, at %v: %d sessions", when, fault, took.Round(time.Millisecond), sessions)
+		if onTime = took < stall*5/2; onTime {
+			assert.LessOrEqual(r.t, sessions, 2*n+n/4, "%s %s, each process has about one more session", when, fault)
+		}
+		return onTime
 	}
+	check("during")
 	undo()
 	requests.Wait()
-	// A store that needs a session while it pings its idle one opens a third. How many stores do so during the backlog
-	// depends on the speed of the machine, so a real server only has to have room for the application.
-	if r.FakeTime {
-		r.checkSessions(r.Sessions(), "right after "+fault)
-	}
-	if onTime() {
+	if check("right after") {
 		assert.NoError(r.t, r.Bystander(), "the application right after %s", fault)
 	}
 	r.settle(fault)
-}
-
-func (r *fleetRun) checkSessions(sessions int, when string) {
-	n := len(r.clients)
-	r.t.Logf("%s, %d processes have %d sessions", when, n, sessions)
-	assert.LessOrEqual(r.t, sessions, 2*n+n/4, "%s, each process has about one more session", when)
 }
 
 // settle keeps the clients in use until each has one session. The holder of the long lock may have a reserve.
