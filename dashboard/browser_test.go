@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/dashboard"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -77,6 +78,7 @@ func stage(t *testing.T, title string, first scene) (server *httptest.Server, sh
 }
 
 func TestInChromium(t *testing.T) {
+	pace.Long(t)
 	b := startBrowser(t)
 	const markup = `"'></title><i>x</i><script>document.title = ""</script>`
 	long := strings.Repeat("W", 200)
