@@ -102,6 +102,30 @@ func TestOnlyTheDeadAreCalledKilled(t *testing.T) {
 	}
 }
 
+// slowGroup is a group on a busy machine, where a kill takes five seconds.
+type slowGroup struct{ *fakeGroup }
+
+func (g slowGroup) Kill() { time.AfterFunc(5*time.Second, g.fakeGroup.Kill) }
+
+func TestSlowKill(t *testing.T) {
+	kill := func(r *rig, p *fakeProcess) (said string) {
+		r.startGroup = func() (group, error) { return slowGroup{&r.group}, nil }
+		r.signalAfter(time.Second, syscall.SIGTERM)
+		assert.Equal(r.t, ExitError(143), r.runWith(p))
+		assert.Contains(r.t, r.said.String(), "the command was killed: it did not end within 10s")
+		return r.said.String()
+	}
+	withRig(t, "names a process that is still listed", func(t *testing.T, r *rig) {
+		said := kill(r, &fakeProcess{Process: procgroup.Process{PID: 7, Name: "backup"}, runs: time.Hour, deaf: true})
+		assert.Contains(t, said, "it still runs: backup (pid 7)")
+		assert.Contains(t, said, "has ended, 5s late")
+	})
+	withRig(t, "blames no process if none is listed", func(t *testing.T, r *rig) {
+		said := kill(r, &fakeProcess{runs: time.Hour, deaf: true, hidden: true})
+		assert.Equal(t, 1, strings.Count(said, "\n"), said)
+	})
+}
+
 func TestInterrupt(t *testing.T) {
 	withRig(t, "a command that ends needs no message", func(t *testing.T, r *rig) {
 		r.signalAfter(time.Second, syscall.SIGINT)
