@@ -49,7 +49,7 @@ type site struct {
 	ttl string // of locks that are lost
 }
 
-func (s site) env() []string { return []string{"PATH=" + os.Getenv("PATH"), storeVar + "=" + s.dsn} }
+func (s site) env() []string { return minimalEnv(storeVar + "=" + s.dsn) }
 
 // args puts the flags for the table before a subcommand and its arguments.
 func (s site) args(args ...string) []string {

@@ -62,7 +62,7 @@ func TestHandlesAcrossProcesses(t *testing.T) {
 		t.Run(database, func(t *testing.T) {
 			t.Parallel()
 			dsn, db, table := open(t)
-			p := programs{"PATH=" + os.Getenv("PATH"), "SystemRoot=" + os.Getenv("SystemRoot"), storeVar + "=" + dsn}
+			p := programs(minimalEnv(storeVar + "=" + dsn))
 			if db != nil {
 				defer db.Close()
 				p.expect(t, 0, "leasehold", "schema", "--apply")

@@ -197,6 +197,18 @@ func inProcess(t *testing.T, env []string, args ...string) (code int, stdout, st
 	return code, contents(t, outFile), contents(t, errFile)
 }
 
+// minimalEnv returns the given variables, and those that every child process needs. With the flag -cover, a child
+// without GOCOVERDIR prints a warning.
+func minimalEnv(variables ...string) []string {
+	var env []string
+	for _, name := range []string{"PATH", "SystemRoot", "GOCOVERDIR"} {
+		if value, ok := os.LookupEnv(name); ok {
+			env = append(env, name+"="+value)
+		}
+	}
+	return slices.Clip(append(env, variables...)) // Parallel tests append to the result.
+}
+
 func tempFile(t *testing.T) *os.File {
 	t.Helper()
 	f, err := os.CreateTemp(t.TempDir(), "")

@@ -38,7 +38,7 @@ func TestSecretsOfProcesses(t *testing.T) {
 			t.Parallel()
 			args := append([]string{"run", "job " + name, "-v"}, test.args...)
 			w := newWorld(t)
-			w.env = append([]string{"PATH=" + os.Getenv("PATH")}, test.env...)
+			w.env = minimalEnv(test.env...)
 			tl := w.start(append(args, "--", "stay")...).ready()
 			assert.NotContains(t, commandLineOf(t, tl.cmd.Process.Pid), secret)
 			require.Len(t, tl.living(), 2, "the supervisor and the command")
