@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -16,7 +18,7 @@ import (
 // Environment variables.
 const (
 	binVar      = "LEASEHOLD_MYSQL_BIN"      // the directory of the server's programs
-	requiredVar = "LEASEHOLD_MYSQL_REQUIRED" // if set, tests fail instead of being skipped when there is no server
+	requiredVar = "LEASEHOLD_MYSQL_REQUIRED" // if set, tests fail instead of being skipped when no server works
 )
 
 var errNoServer = errors.New("no MariaDB or MySQL server is installed (apt-get install mariadb-server), or " + binVar + " must name the directory of its programs")
@@ -48,16 +50,52 @@ func either[T any](mariaDB, mySQL T) T {
 
 func daemon() string { return find(either("mariadbd", "mysqld")) }
 
-// need skips or fails the test if no server can be started.
+// need skips or fails the test unless a suitable version is installed.
 func need(t testing.TB) {
 	t.Helper()
-	switch {
-	case daemon() != "":
-	case os.Getenv(requiredVar) != "":
-		t.Fatal(errNoServer)
-	default:
-		t.Skip(errNoServer)
+	if err := checkInstallation(); err != nil {
+		skip(t, err)
 	}
+}
+
+// skip skips a test that cannot have a server, or fails it if a server is required.
+func skip(t testing.TB, err error) {
+	t.Helper()
+	if os.Getenv(requiredVar) != "" {
+		t.Fatal(err)
+	}
+	t.Skip(err)
+}
+
+// checkInstallation returns an error unless a suitable version is installed.
+var checkInstallation = sync.OnceValue(func() error {
+	lacksInstaller := MariaDB() && find("mariadb-install-db") == ""
+	if daemon() == "" || lacksInstaller {
+		return errNoServer
+	}
+	banner, err := exec.Command(daemon(), "--no-defaults", "--version").CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%s cannot start (%s selects another one): %w\n%s", daemon(), binVar, err, banner)
+	}
+	return checkVersion(string(banner))
+})
+
+// checkVersion returns an error if the output of "mysqld --version" shows a version that is too old. A server with an
+// unknown banner is given a try.
+func checkVersion(banner string) error {
+	oldest := []int{8, 0, 30} // The store needs only 8.0, but this package sets innodb_redo_log_capacity.
+	if strings.Contains(banner, "-MariaDB") {
+		oldest = []int{10, 11, 0}
+	}
+
+	_, text, _ := strings.Cut(banner, " Ver ")
+	version := make([]int, 3)
+	_, err := fmt.Sscanf(text, "%d.%d.%d", &version[0], &version[1], &version[2])
+	if err == nil && slices.Compare(version, oldest) < 0 {
+		return fmt.Errorf("%s is too old for the tests: set %s to the programs of version %d.%d.%d or later",
+			strings.TrimSpace(banner), binVar, oldest[0], oldest[1], oldest[2])
+	}
+	return nil
 }
 
 // options returns the options that both the installation and the running server need. They keep a server small and
@@ -68,7 +106,11 @@ func options(data, user string) []string {
 		list = append(list, "--user="+cmp.Or(user, "root"))
 	}
 	list = append(list, "--innodb-flush-method=nosync", "--innodb-file-per-table=0")
-	return append(list, either([]string{"--innodb-log-file-size=16M", "--debug-no-sync"}, []string{"--innodb-redo-log-capacity=32M"})...)
+	if MariaDB() {
+		return append(list, "--innodb-log-file-size=16M", "--debug-no-sync")
+	}
+	// MySQL does not start if the default directory for secure_file_priv is missing, as with Debian's mysql-server-core.
+	return append(list, "--innodb-redo-log-capacity=32M", "--secure-file-priv=NULL")
 }
 
 // lifeline is the guardian's standard input. The operating system closes it when this process ends, which wakes the

@@ -46,7 +46,8 @@ func Long(t *testing.T) {
 // the race detector.
 func Once(t *testing.T) {
 	t.Helper()
-	if Long(t); testing.Short() {
+	Long(t)
+	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
 }

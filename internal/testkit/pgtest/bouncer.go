@@ -19,10 +19,13 @@ import (
 const BouncerSessions = 4
 
 // Bouncer starts a PgBouncer in transaction mode in front of the server, and returns its connection string. It ends
-// with the test. If PgBouncer is not installed, the test is skipped.
+// with the test. If PgBouncer is not installed or cannot start, the test is skipped.
 func (s *Server) Bouncer(t testing.TB) string {
 	t.Helper()
 	program, err := exec.LookPath("pgbouncer")
+	if err != nil {
+		program, err = exec.LookPath("/usr/sbin/pgbouncer") // On Debian, only root has that directory in its PATH.
+	}
 	if err != nil {
 		skip(t, fmt.Errorf("no PgBouncer is installed (apt-get install pgbouncer): %w", err))
 	}
@@ -41,19 +44,37 @@ default_pool_size = %d
 `, s.port, port, BouncerSessions), 0o644))
 	cmd, err := command(program, config)
 	require.NoError(t, err)
-	require.NoError(t, cmd.Start())
+
+	var log strings.Builder
+	cmd.Stderr = &log
+	if err := cmd.Start(); err != nil {
+		skip(t, fmt.Errorf("the installed PgBouncer cannot start: %w", err))
+	}
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		_ = cmd.Wait() // The log says more than the status.
+	}()
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
+		<-exited
 	})
+
 	dsn := strings.Replace(s.DSN(), s.Address(), address(port), 1)
-	require.Eventually(t, func() bool {
-		conn, err := pgx.Connect(t.Context(), dsn)
-		if err != nil {
-			return false
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
+	defer cancel()
+	for {
+		conn, err := pgx.Connect(ctx, dsn)
+		if err == nil {
+			_ = conn.Close(ctx)
+			return dsn
 		}
-		_ = conn.Close(context.WithoutCancel(t.Context()))
-		return true
-	}, startTimeout, 10*time.Millisecond, "PgBouncer does not start")
-	return dsn
+		select {
+		case <-exited:
+			skip(t, fmt.Errorf("the installed PgBouncer cannot start: %s", &log))
+		case <-ctx.Done():
+			t.Fatalf("PgBouncer accepts no connection: %v", err)
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
 }

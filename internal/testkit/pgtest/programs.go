@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // binVar is an environment variable with the directory of the server's programs.
@@ -41,6 +42,32 @@ func programs() (string, error) {
 		}
 	}
 	return "", errNoPostgres
+}
+
+// checkInstallation returns an error unless a supported version is installed.
+var checkInstallation = sync.OnceValue(func() error {
+	cmd, err := command("postgres", "--version")
+	if err != nil {
+		return err
+	}
+	banner, err := cmd.CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%s cannot start (%s selects another one): %w\n%s", cmd.Path, binVar, err, banner)
+	}
+	return checkVersion(string(banner))
+})
+
+// checkVersion returns an error if the output of "postgres --version" shows a version that is too old. A server with
+// an unknown banner is given a try.
+func checkVersion(banner string) error {
+	const oldest = 13
+
+	var major int
+	_, err := fmt.Sscanf(banner, "postgres (PostgreSQL) %d", &major)
+	if err == nil && major < oldest {
+		return fmt.Errorf("PostgreSQL %d is too old: set %s to the programs of version %d or later", major, binVar, oldest)
+	}
+	return nil
 }
 
 // command returns a command that runs as the server's user. program is one of the server's programs, or an absolute
