@@ -1,59 +1,58 @@
 package chaos
 
 import (
-	"fmt"
 	"testing"
 	"time"
-
-	"github.com/stretchr/testify/assert"
 
 	"github.com/aaravsoft/leasehold/chaos_test/check"
 	"github.com/aaravsoft/leasehold/chaos_test/history"
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 )
 
-// failovers is the profile of a service whose database fails over frequently.
-func failovers() profile {
-	p := usual()
+// failoverProfile is the profile of a service whose database fails over frequently.
+func failoverProfile() profile {
+	p := defaultProfile()
 	p.work, p.quiet, p.breaks = 1.5, 400*time.Millisecond, 0
 	return p
 }
 
-func TestGroup(t *testing.T) {
-	t.Run("confirmed", func(t *testing.T) {
-		never := []string{
-			"a lock was broken by an operator",            // no operator in these runs
-			"a guard was lost: another owner had the row", // all nodes have the row until trust ends
-			check.Kept, check.Passed,
-		}
-		var branches []map[string]int
-		for seed := *seedFlag; more(seed, branches, never...); seed++ {
-			t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-				p := failovers()
-				var topo *group
-				h, l := inBubble(t, p, seed, func() topology {
-					topo = newGroup(byOwner, seed, p.clients)
-					return topo
-				})
-				branches = append(branches, check.Branches(h), struck(topo))
-				report(t, command("TestGroup", p, seed), h, judge(t, h, p, l))
-			})
-		}
-		sometimes(t, branches, never...)
+// TestFailoverAndReplicaLag checks that a lock never has two holders if all three nodes confirm each lease, although
+// replicas lag and failovers lose commits.
+func TestFailoverAndReplicaLag(t *testing.T) {
+	total := newSummary(
+		"a lock was broken by an operator",            // no operator in these runs
+		"a guard was lost: another owner had the row", // all nodes have the row until trust ends
+		check.Kept, check.Passed,
+	)
+	for seed := range seedsUntil(t, seedCount(), total.allTested) {
+		runFailovers(t, byOwner, seed, total)
+	}
+	total.log(t)
+	total.assertAllTested(t)
+}
+
+// TestFailoverWithoutConfirmation checks that two holders overlap for no longer than the split brain plus the old
+// holder's trust window.
+func TestFailoverWithoutConfirmation(t *testing.T) {
+	t.Log("overlaps are expected here, because no replica confirms the leases; the test limits their length")
+	total := newSummary()
+	for seed := range seedsUntil(t, seedCount(), total.hasOverlap) {
+		runFailovers(t, unconfirmed, seed, total)
+	}
+	total.log(t)
+	total.assertOverlap(t)
+}
+
+// runFailovers runs and checks one seed on a group of three nodes.
+func runFailovers(t *testing.T, how confirmation, seed uint64, total *summary) {
+	p := failoverProfile()
+	var topo topology
+	h, l := runInFakeTime(t, p, seed, func() topology {
+		topo = newGroup(how, seed, p.clients)
+		return topo
 	})
-	t.Run("not confirmed: two holders are possible for the time of the split, plus the old holder's trust", func(t *testing.T) {
-		var longest time.Duration
-		for seed := *seedFlag; until(longest > 0, seed); seed++ {
-			p := failovers()
-			h, l := inBubble(t, p, seed, func() topology { return newGroup(unconfirmed, seed, p.clients) })
-			for _, v := range check.Overlaps(h, 0) {
-				longest = max(longest, v.Until-v.At)
-			}
-			report(t, command("TestGroup", p, seed), h, judge(t, h, p, l))
-		}
-		t.Log("the longest overlap:", longest)
-		assert.NotZero(t, longest, "without confirmation an overlap is expected")
-	})
+	total.add(h, topo, check.Branches(h))
+	report(t, repeatCommand(t.Name(), p, seed), h, checkHistory(t, h, p, l))
 }
 
 // confirmations are plausible but wrong ways to confirm a lease.
@@ -74,8 +73,8 @@ func TestConfirmations(t *testing.T) {
 	for _, v := range confirmations {
 		t.Run(string(v.flaw), func(t *testing.T) {
 			huntFor(t, v.flaw, v.caught, func(seed uint64) (history.History, profile, limits) {
-				p := failovers()
-				h, l := inBubble(t, p, seed, func() topology { return newGroup(v.how, seed, p.clients) })
+				p := failoverProfile()
+				h, l := runInFakeTime(t, p, seed, func() topology { return newGroup(v.how, seed, p.clients) })
 				l.overlap, l.unordered = 0, false
 				return h, p, l
 			})

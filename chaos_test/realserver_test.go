@@ -36,7 +36,7 @@ func TestRealServer(t *testing.T) {
 		seeds = 1
 	}
 	for seed := *seedFlag; seed < *seedFlag+uint64(seeds); seed++ {
-		p := inRealTime()
+		p := realTimeProfile()
 		p.burst = 12
 		s := newRealServer(t, dsn, p.clients)
 		t.Logf("everything takes %d times as long as usual", s.pace)
@@ -44,7 +44,7 @@ func TestRealServer(t *testing.T) {
 			*d = s.slower(*d)
 		}
 		h, err := drive(p, seed, s)
-		judgeAll(t, t.Name(), p, []realRun{{topology: s, seed: seed, history: h, err: err}})
+		checkRuns(t, t.Name(), p, []realRun{{topology: s, seed: seed, history: h, err: err}})
 		requireBatched(t, h)
 	}
 	t.Run("faults of the server", func(t *testing.T) {

@@ -25,9 +25,12 @@ type realTimeSetup struct {
 	long  bool          // only in a full run: see package pace
 }
 
-var onSQL = []realTimeSetup{
+var onSingleServer = []realTimeSetup{
 	{name: "one server", burst: 12, open: func(t *testing.T, p profile, _ uint64) topology { return newSQLServer(t, p.clients) }},
 	{name: "one server with optimized locking, scans and a coarse clock", burst: 12, open: newCoarseSQLServer},
+}
+
+var onAvailabilityGroup = []realTimeSetup{
 	{name: "synchronous group, confirmed", long: true, burst: 12, open: sqlGroupOf(mssqlsim.Synchronous, byOwner)},
 	{name: "asynchronous group, confirmed", burst: 12, open: sqlGroupOf(mssqlsim.Asynchronous, byOwner)},
 	{name: "asynchronous group, not confirmed", long: true, burst: 12, open: sqlGroupOf(mssqlsim.Asynchronous, unconfirmed)},
@@ -47,9 +50,17 @@ type realRun struct {
 	err      error
 }
 
-func TestSQL(t *testing.T) {
-	t.Parallel() // with the processes, because both mostly wait
-	realTime(t, onSQL, pace.Scale(2, 1), 8)
+// TestFaultsOnSQLServer disturbs the connections and statements of one simulated server, through Microsoft's driver.
+func TestFaultsOnSQLServer(t *testing.T) {
+	t.Parallel() // with the other tests in real time, because they mostly wait
+	runInRealTime(t, onSingleServer, pace.Scale(2, 1), 4)
+}
+
+// TestFailoverAndReplicaLagOnSQLServer does the same to a simulated availability group, whose secondaries lag and
+// whose primary changes.
+func TestFailoverAndReplicaLagOnSQLServer(t *testing.T) {
+	t.Parallel()
+	runInRealTime(t, onAvailabilityGroup, pace.Scale(2, 1), 4)
 }
 
 // requireBatched checks that grants and releases have been sent in batched statements.
@@ -60,11 +71,10 @@ func requireBatched(t *testing.T, runs ...history.History) {
 			calls, readings := clockReadings(h, op)
 			crowd, timed, shared = max(crowd, largestCrowd(h, op)), timed+calls, shared+calls-readings
 		}
-		t.Logf("%s: up to %d calls were in one store at once; %d of %d had the clock reading of another", op, crowd, shared, timed)
 		// A store sends two statements of one kind at a time. So of four calls, two wait and go together.
-		require.GreaterOrEqual(t, crowd, 4)
+		require.GreaterOrEqual(t, crowd, 4, "%s: too few calls were in one store at once", op)
 		if op == history.Acquire || timed > 0 { // SQL Server does not return the row of a release
-			require.Positive(t, shared)
+			require.Positive(t, shared, "%s: none of %d calls had the clock reading of another", op, timed)
 		}
 	}
 }
@@ -111,10 +121,10 @@ func largestCrowd(h history.History, op string) (most int) {
 	return most
 }
 
-// realTime runs several runs at the same time, because they mostly wait. It checks them afterwards, because that would
+// runInRealTime runs several runs at the same time, because they mostly wait. It checks them afterwards, because that would
 // take processors away from timers. short is the number of seeds without -chaos.duration.
-func realTime(t *testing.T, on []realTimeSetup, short, together int) {
-	p, seeds := inRealTime(), *seedsFlag
+func runInRealTime(t *testing.T, on []realTimeSetup, short, together int) {
+	p, seeds := realTimeProfile(), *seedsFlag
 	if *durationFlag == 0 {
 		seeds = min(seeds, short)
 	}
@@ -143,7 +153,7 @@ func realTime(t *testing.T, on []realTimeSetup, short, together int) {
 	test := t.Name()
 	var histories []history.History
 	for i, topo := range on {
-		t.Run(topo.name, func(t *testing.T) { judgeAll(t, test, p, runs[i]) })
+		t.Run(topo.name, func(t *testing.T) { checkRuns(t, test, p, runs[i]) })
 		for _, r := range runs[i] {
 			histories = append(histories, r.history)
 		}
@@ -151,18 +161,14 @@ func realTime(t *testing.T, on []realTimeSetup, short, together int) {
 	requireBatched(t, histories...)
 }
 
-func judgeAll(t *testing.T, test string, p profile, runs []realRun) {
-	var branches []map[string]int
-	var overlap time.Duration
+func checkRuns(t *testing.T, test string, p profile, runs []realRun) {
+	total := newSummary()
 	for _, r := range runs {
 		t.Run(fmt.Sprintf("seed %d", r.seed), func(t *testing.T) {
 			require.NoError(t, r.err)
-			branches = append(branches, check.Branches(r.history), struck(r.topology), r.topology.ledger().counts())
-			for _, v := range check.Overlaps(r.history, 0) {
-				overlap = max(overlap, v.Until-v.At)
-			}
-			report(t, command(test, p, r.seed), r.history, judge(t, r.history, p, r.topology.limits()))
+			total.add(r.history, r.topology, check.Branches(r.history), r.topology.ledger().counts())
+			report(t, repeatCommand(test, p, r.seed), r.history, checkHistory(t, r.history, p, r.topology.limits()))
 		})
 	}
-	t.Logf("the longest overlap: %v; %d runs came to:\n%s", overlap, len(runs), check.Count(branches...))
+	total.log(t)
 }

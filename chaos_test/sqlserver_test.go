@@ -30,9 +30,9 @@ type sqlServer struct {
 	step   time.Duration // of the clock
 }
 
-// inRealTime is a profile with large margins, because timers are late on a busy machine.
-func inRealTime() profile {
-	p := usual()
+// realTimeProfile is a profile with large margins, because timers are late on a busy machine.
+func realTimeProfile() profile {
+	p := defaultProfile()
 	p.duration, p.quiet, p.breaks = 5*time.Second, 150*time.Millisecond, 2*time.Second
 	if *durationFlag != 0 {
 		p.duration = *durationFlag

@@ -39,10 +39,10 @@ var variants = []struct {
 
 // flawedRun runs a flawed client on a correct table, or a correct client on a flawed table.
 func flawedRun(t *testing.T, f flaw, work float64, seed uint64) (history.History, profile, limits) {
-	p := usual()
+	p := defaultProfile()
 	p.breaks, p.quiet, p.work = 5*time.Second, 300*time.Millisecond, work
 	p.open = openFlawed(f)
-	h, l := inBubble(t, p, seed, func() topology { return newLocking(f, p, seed) })
+	h, l := runInFakeTime(t, p, seed, func() topology { return newLocking(f, p, seed) })
 	return h, p, l
 }
 
@@ -56,7 +56,7 @@ func TestVariants(t *testing.T) {
 	t.Run("none", func(t *testing.T) {
 		for seed := range uint64(right) {
 			h, p, l := flawedRun(t, "", 0.1+float64(seed%3), seed)
-			report(t, "go test ./chaos_test -run TestVariants/none", h, judge(t, h, p, l))
+			report(t, "LEASEHOLD_LONG_TESTS=1 go test ./chaos_test -run TestVariants/none", h, checkHistory(t, h, p, l))
 		}
 	})
 	for _, v := range variants {
@@ -79,7 +79,7 @@ func huntFor(t *testing.T, f flaw, checkers []string, run func(seed uint64) (his
 		if !slices.ContainsFunc(checkers, func(c string) bool { return caught[c] == 0 }) {
 			t.Log(seed+1, "seeds:", caught)
 			if *htmlFlag != "" {
-				draw(t, string(f), h, found)
+				writeTimeline(t, string(f), h, found)
 			}
 			return
 		}
