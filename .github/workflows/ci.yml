@@ -8,7 +8,7 @@ permissions:
 env:
   LEASEHOLD_LONG_TESTS: "1"
 jobs:
-  # The Linux jobs name their image. Later images have no conda, and a MariaDB that has not been tested.
+  # The Linux jobs name their image. Later images have no conda.
   linux:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
@@ -16,9 +16,22 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
       - run: sudo apt-get update && sudo apt-get install -y postgresql pgbouncer mariadb-server galera-4 rsync
       - run: .ci/run
+  newest-go: # .ci/run names a fixed version, and this job notices a later one.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    env:
+      LEASEHOLD_LONG_TESTS: ""
+      LEASEHOLD_POSTGRES_BIN: /nonexistent
+      LEASEHOLD_MYSQL_BIN: /nonexistent
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+      - run: go test ./...
   mysql:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
@@ -28,7 +41,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
       - run: |
           "$CONDA/bin/conda" create -y -p "$RUNNER_TEMP/mysql" --override-channels -c conda-forge mysql-server=8.4
           echo "LEASEHOLD_MYSQL_BIN=$RUNNER_TEMP/mysql/bin" >> "$GITHUB_ENV"
@@ -49,7 +62,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
       - if: runner.os == 'macOS'
         run: brew install postgresql@17
       - run: go test -timeout 30m ./...
@@ -76,13 +89,16 @@ jobs:
           --health-timeout 5s
           --health-retries 30
     env:
+      # The image also has PostgreSQL and MySQL. Other jobs test those, so this one must not find them.
+      LEASEHOLD_POSTGRES_BIN: /nonexistent
+      LEASEHOLD_MYSQL_BIN: /nonexistent
       GODEBUG: x509negativeserial=1 # some images give their certificate a negative serial number, which Go rejects
       LEASEHOLD_MSSQL_DSN: sqlserver://sa:Leasehold-Test1@localhost:1433?database=${{ matrix.database }}&encrypt=true&TrustServerCertificate=true
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
       - name: Create a database that locks like Azure SQL Database
         if: matrix.database == 'optimized'
         run: >-
@@ -91,5 +107,6 @@ jobs:
           ALTER DATABASE optimized SET ACCELERATED_DATABASE_RECOVERY = ON;
           ALTER DATABASE optimized SET READ_COMMITTED_SNAPSHOT ON;
           ALTER DATABASE optimized SET OPTIMIZED_LOCKING = ON;"
-      - run: go tool -modfile=tools/go.mod gotestsum -- -timeout 30m ./... # it lists what was skipped; TestRealServer checks the plans
+      # The tests of these packages read LEASEHOLD_MSSQL_DSN. gotestsum lists what was skipped.
+      - run: go tool -modfile=tools/go.mod gotestsum -- -timeout 30m ./store/mssql ./chaos_test ./cmd/leasehold
       - run: go test -timeout 30m -run '^$' -bench 'SQLServer/server|Processes/^SQL_Server' ./benchmarks

@@ -14,7 +14,10 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x # go.mod names the oldest patch, which lacks later security fixes.
+          check-latest: true
+      # These are the servers of the job "linux" in ci.yml. Otherwise the tests would use whichever the image has.
+      - run: sudo apt-get update && sudo apt-get install -y postgresql pgbouncer mariadb-server
       - run: go test -timeout 30m ./...
       - run: tools/release/build "$GITHUB_REF_NAME"
       - run: gh release create "$GITHUB_REF_NAME" dist/*/* --verify-tag --notes "See CHANGELOG.md."
