@@ -16,6 +16,10 @@ type Diagnoser interface {
 	//
 	// Diagnose changes none of the application's locks, but it may take short-lived locks with names of its own. The SQL
 	// stores of this module do that, and have a method DiagnoseReadOnly that does not.
+	//
+	// If ctx has a deadline, those stores stop trying locks after 40% of the time, so that a starting service keeps the
+	// rest. If they have skipped or stopped the trial, the last Finding has the Check "locks", and says that locks are
+	// not proven. They remove their rows even after ctx is canceled, which can delay the return.
 	Diagnose(ctx context.Context) []Finding
 }
 

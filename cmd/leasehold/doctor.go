@@ -29,8 +29,9 @@ it does not affect your locks. Their rows are removed, or expire after about 30
 seconds if doctor is killed. doctor writes nothing if it has found a problem,
 such as a split brain, or if the server could be a replica.
 
-The exit code is 78 if there is a problem, and otherwise 0. If doctor could not
-try the locks, a line of advice says why.`,
+The exit code is 78 if there is a problem, and otherwise 0. If doctor has not
+tried the locks, or has run out of time, the exit code can still be 0, but the
+last line says that locks are not proven.`,
 		Example: `  leasehold doctor --store 'sqlserver://app@db.example.com?database=app'
   leasehold doctor --json | jq -r 'select(.state != "ok") | .remedy'`,
 		Args: cobra.NoArgs,
@@ -42,20 +43,32 @@ try the locks, a line of advice says why.`,
 	return cmd
 }
 
-// doctorTimeout is the timeout for all checks together.
-const doctorTimeout = 2 * time.Minute
+// doctorTimeout is the deadline for Diagnose, which stops its trial after 40% of it, that is, after two minutes.
+const doctorTimeout = 5 * time.Minute
+
+// unprovenCheck is the check with which a diagnosis ends if its trial is incomplete. See [store.Diagnoser].
+const unprovenCheck = "locks"
 
 func (a *app) doctor(ctx context.Context, asJSON, readOnly bool) error {
+	certificates := watchCertificates()
 	findings, err := a.examine(ctx, readOnly)
 	if err != nil {
 		return err
 	}
-	if asJSON {
+
+	findings = slices.Insert(findings, 1, certificates()...) // after the finding about the connection
+	failed := slices.ContainsFunc(findings, func(f store.Finding) bool { return f.Problem })
+	incomplete := findings[len(findings)-1].Check == unprovenCheck
+
+	switch {
+	case asJSON:
 		err = printJSON(a, findings, display.NewFindingRow)
-	} else {
+	case failed || incomplete:
+		err = a.printf("%s\nResult: locks are not proven to work.\n", a.terminal().Findings(findings))
+	default:
 		err = a.printf("%s", a.terminal().Findings(findings))
 	}
-	if err == nil && slices.ContainsFunc(findings, func(f store.Finding) bool { return f.Problem }) {
+	if err == nil && failed {
 		return exitWith(codeMisconfigured)
 	}
 	return err
@@ -74,11 +87,18 @@ func (a *app) examine(ctx context.Context, readOnly bool) ([]store.Finding, erro
 	defer st.Close()
 	ctx, cancel := context.WithTimeout(ctx, doctorTimeout)
 	defer cancel()
-	diagnose := st.Diagnose
+
+	var findings []store.Finding
 	if readOnly {
-		diagnose = st.DiagnoseReadOnly
+		// The finding has no remedy, because a probe may raise an alert for any advice.
+		findings = append(st.DiagnoseReadOnly(ctx), store.Finding{
+			Check: unprovenCheck,
+			Found: "locks are not proven: they were not tried, because of --read-only",
+		})
+	} else {
+		findings = st.Diagnose(ctx)
 	}
-	findings := diagnose(ctx)
+
 	for i, f := range findings {
 		if hint := a.address.LoginHint(); f.Problem && hint != "" && strings.Contains(f.Remedy, "password") {
 			findings[i].Remedy += "; " + hint

@@ -17,23 +17,43 @@ import (
 
 // tryLocks sends every statement of the store. Besides the steps that all stores share, it has one for each statement that
 // they do not reach, or whose errors the store ignores.
-func (s *Store) tryLocks(ctx context.Context) []store.Finding {
+func (s *Store) tryLocks(ctx context.Context, began time.Time) []store.Finding {
 	if _, err := s.pool.texts(ctx, budget.Ordinary); err != nil {
 		return []store.Finding{servererr.FailedCheck("locks", err)}
 	}
 	earlier := s.pool.rejectedHint.Load()
-	findings := doctor.Target{Store: s.forTrial(s.operations), Batched: s.forTrial(s.alwaysBatched()), InTx: s.pool.InTx, More: []doctor.Step{
-		{Check: "next waiter", Proves: "its row is written and updated", Batches: true, Try: tryNextWaiter},
-		{Check: "polling", Proves: "a waiter sees which names are free, singly and in batches", Try: s.tryPolling},
-		{Check: "confirmation", Proves: "the read for replicas finds a lock on this server", Try: s.tryConfirmation},
-		{Check: "whole table", Proves: "the server accepts the statements that list all locks and delete expired rows", Try: s.tryScans},
-	}}.Run(ctx)
+	return doctor.Target{
+		Store:   s.forTrial(s.operations),
+		Batched: s.forTrial(s.alwaysBatched()),
+		InTx:    s.inTx,
+		Summary: func() store.Finding { return s.diagnoseHints(earlier) },
+		Began:   began,
+		More: []doctor.Step{
+			{Check: "next waiter", Proves: "its row is written and updated", Batches: true, Try: tryNextWaiter},
+			{Check: "polling", Proves: "a waiter sees which names are free, singly and in batches", Try: s.tryPolling},
+			{Check: "confirmation", Proves: "the read for replicas finds a lock on this server", Try: s.tryConfirmation},
+			{Check: "whole table", Proves: "the server accepts the statements that list all locks and delete expired rows", Try: s.tryScans},
+		},
+	}.Run(ctx)
+}
+
+// inTx implements [doctor.Target.InTx]. The application's sessions may default to SNAPSHOT, which DoTx overrides.
+func (s *Store) inTx(ctx context.Context, f func(tx any) error) error {
+	err := s.pool.InTx(ctx, f)
+	if errors.Is(err, errSnapshot) {
+		return fmt.Errorf("%w: %w", doctor.ErrNoFence, err)
+	}
+	return err
+}
+
+// diagnoseHints reports whether the server has rejected a hint since the rejection earlier, which may be nil.
+func (s *Store) diagnoseHints(earlier *error) store.Finding {
 	hints := store.Finding{Check: "hints", Found: "the server has rejected none"}
 	if err := s.pool.rejectedHint.Load(); err != earlier {
 		hints.Found = fmt.Sprintf("a fallback replaced a statement whose hints the server has rejected: %v", *err)
 		hints.Remedy = "locks stay safe, but need more round trips under load; please report this error with the server's version"
 	}
-	return append(findings, hints)
+	return hints
 }
 
 // forTrial returns a store on the same connections that does not sweep, and has not given up on any hints yet. It starts no
@@ -55,11 +75,11 @@ func (o operations) alwaysBatched() operations {
 
 func tryNextWaiter(ctx context.Context, scratch *doctor.Scratch) error {
 	s, next := scratch.Store.(*Store), scratch.Claim()
+	scratch.MayWrite(next.Place(), next.Owner)
 	row, err := s.nexts.Do(ctx, lineUpdate{nextWaiter: next.Place(), owner: next.Owner, at: time.Now(), lasts: next.TTL})
 	if err != nil {
 		return err
 	}
-	scratch.Wrote(next.Place(), next.Owner)
 	later, err := s.laters.Do(ctx, lineUpdate{nextWaiter: next.Place(), owner: scratch.Claim().Owner, at: row.now.Add(time.Second)})
 	if err == nil && (later.lease.Owner != next.Owner || !later.lease.Renewed.After(row.lease.Renewed)) {
 		return errors.New("the next-waiter row does not show its owner and the next poll")

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/store"
@@ -46,7 +47,12 @@ const (
 // need, with scratch names whose rows expire within about 30 seconds. It writes nothing if an earlier check has found a
 // problem, or if the server could be a replica.
 func (s *Store) Diagnose(ctx context.Context) []store.Finding {
-	return s.server.Diagnose(ctx, diagnosed{s}, server.Checks{Role: s.diagnoseRole, Trial: doctor.Target{Store: s, InTx: s.pool.InTx}.Run})
+	trial := doctor.Target{
+		Store: s,
+		InTx:  s.pool.InTx,
+		Began: time.Now(),
+	}
+	return s.server.Diagnose(ctx, diagnosed{s}, server.Checks{Role: s.diagnoseRole, Trial: trial.Run})
 }
 
 // DiagnoseReadOnly checks the connection, encryption, the table, the permissions, the settings of the server, its free

@@ -19,6 +19,10 @@ const afterAllNames = "\xff" // UTF-8 has no such byte
 // runs at the end of an Acquire, on the caller's time, so it never waits for the file and ignores errors. If it does
 // not get through the table, the next Acquire continues.
 func (s *Store) sweep(c *conn) {
+	if s.trials.Load() > 0 {
+		return
+	}
+
 	now := s.clock()
 	if since := now.sub(s.swept); len(s.unswept) == 0 && (since < 0 || since >= sweep.Every) {
 		// Start at the name that was just claimed and wrap around. Many processes take only one lock, and if they all

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -16,7 +18,7 @@ type Scratch struct {
 	Store Store
 	Name  string
 
-	rows map[string]string // the owners of the rows that have to be removed, by name
+	rows map[string][]string // for each row that has to be removed, the owners that it may have
 }
 
 // Claim returns a claim on the name by a new owner.
@@ -24,16 +26,31 @@ func (s *Scratch) Claim() store.Claim {
 	return store.Claim{Name: s.Name, Owner: store.NewOwner(instance), TTL: ttl, Metadata: metadata}
 }
 
-// Wrote notes a row, so that it is removed after the step.
-func (s *Scratch) Wrote(name, owner string) { s.rows[name] = owner }
+// MayWrite notes a row, so that it is removed after the step. Even a request that has failed may have written it.
+func (s *Scratch) MayWrite(name, owner string) {
+	if !slices.Contains(s.rows[name], owner) {
+		s.rows[name] = append(s.rows[name], owner)
+	}
+}
+
+// wrote notes that a row has this owner, which saves the releases of its earlier owners.
+func (s *Scratch) wrote(name, owner string) { s.rows[name] = []string{owner} }
 
 // Grant acquires a claim that must be granted.
 func (s *Scratch) Grant(ctx context.Context, c store.Claim) (store.Lease, error) {
+	if c.Waits {
+		s.MayWrite(c.Place(), c.Owner)
+	}
+
 	l, err := s.Store.Acquire(ctx, c)
 	if err != nil {
+		if !errors.Is(err, store.ErrHeld) {
+			s.MayWrite(c.Name, c.Owner)
+		}
 		return l, err
 	}
-	s.Wrote(c.Name, c.Owner)
+
+	s.wrote(c.Name, c.Owner)
 	if l.Owner != c.Owner || l.Token == 0 {
 		return l, fmt.Errorf("the grant to %s has the owner %s and the fencing token %d", c.Owner, l.Owner, l.Token)
 	}
@@ -80,10 +97,21 @@ func (s *Scratch) release(ctx context.Context, c store.Claim) error {
 	return only(s.Store.Release(ctx, []store.Claim{c}))
 }
 
-// clean removes the rows. It ignores errors, because releases have a step of their own, and the rows expire anyway.
-func (s *Scratch) clean(ctx context.Context) {
-	for name, owner := range s.rows {
-		_ = s.release(ctx, store.Claim{Name: name, Owner: owner})
+// clean removes the rows through st, even if ctx has been canceled. It reports no error, because releases have a step of
+// their own, and the rows expire anyway.
+func (s *Scratch) clean(ctx context.Context, st Store) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limits.MaxCall)
+	defer cancel()
+
+	for name, owners := range s.rows {
+		for _, owner := range owners {
+			for range attempts {
+				err := only(st.Release(ctx, []store.Claim{{Name: name, Owner: owner}}))
+				if !errors.Is(err, store.ErrUnavailable) {
+					break
+				}
+			}
+		}
 	}
 }
 

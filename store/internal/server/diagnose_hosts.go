@@ -152,6 +152,17 @@ func diagnoseMembership(inUse Identity) []store.Finding {
 		Found: "the server is configured for a cluster but runs outside it, so other nodes can grant the same locks"}}
 }
 
+// missingStandbys returns the finding for a primary that lacks its quorum.
+func missingStandbys(inUse Identity) store.Finding {
+	return store.Finding{
+		Check: "quorum",
+		Found: fmt.Sprintf("the server cannot commit: commits would wait for standbys that are not connected "+
+			"(%d required, %d connected)", inUse.SyncStandbys, inUse.Followers),
+		Remedy:  "start the standbys in synchronous_standby_names, or connect to the working primary",
+		Problem: true,
+	}
+}
+
 // diagnoseQuorumSize checks that the nodes cannot form two groups that both commit. Each group needs a primary and k
 // standbys, so there must be fewer than 2k + 2 nodes.
 func diagnoseQuorumSize(inUse Identity, listed []examined) []store.Finding {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/hosts"
 )
 
 // Quorum describes servers that acknowledge a commit only when other nodes have it.
@@ -50,7 +51,10 @@ func (s *Server) diagnoseTopology(ctx context.Context, primary measured, inUse I
 		list = append(list, q.diagnoseFailover())
 	}
 	list = append(list, diagnoseMembership(inUse)...)
-	if q != nil && !named {
+	switch {
+	case inUse.Role == hosts.Primary && inUse.Quorum == hosts.LacksQuorum:
+		list = append(list, missingStandbys(inUse))
+	case q != nil && !named:
 		list = append(list, diagnoseQuorumSize(inUse, listed)...)
 	}
 	if list = append(list, s.diagnoseHosts(listed, &primary)...); replicas.Found != "" {

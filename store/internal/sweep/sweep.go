@@ -31,6 +31,7 @@ type Sweeper struct {
 	running bool
 	cancel  context.CancelFunc // cancels the latest sweep; nil before the first one
 	stopped bool
+	pauses  int
 	wait    sync.WaitGroup
 }
 
@@ -40,7 +41,7 @@ func (s *Sweeper) Start(deleteSome func(context.Context) (more bool)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	if s.stopped || s.running || now.Before(s.next) {
+	if s.stopped || s.pauses > 0 || s.running || now.Before(s.next) {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -56,6 +57,19 @@ func (s *Sweeper) Start(deleteSome func(context.Context) (more bool)) {
 		defer s.mu.Unlock()
 		s.running = false
 	})
+}
+
+// Pause keeps sweeps from starting until resume is called. Pauses may overlap.
+func (s *Sweeper) Pause() (resume func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pauses++
+
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.pauses--
+	}
 }
 
 // Stop cancels a running sweep and prevents further ones.
