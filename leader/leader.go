@@ -9,6 +9,9 @@
 // The leader is simply the holder of the lock with that name, so leadership has the same guarantee and the same limits
 // as a lock from package [mutex]. The time from acquiring the lock to losing or releasing it is called a term. To find
 // the current leader, for example to forward a request to it, use an [Observer].
+//
+// A statement or a request that a leader has already sent can still take effect during the next term. If that would do
+// harm, write in [mutex.Client.DoTx] with [mutex.WithJoin], or send the fencing token along.
 package leader
 
 import (
@@ -35,7 +38,7 @@ var termBackoff = backoff.Restarts
 // the panic continue.
 //
 // Run accepts the options of [mutex.Client.Lock], and always adds [mutex.WithStandby]. Use [mutex.WithMetadata] to set
-// the [Term.Note] that observers see.
+// the [Term.Note] that observers see. With [mutex.WithoutCancel], canceling ctx does not end a term that has begun.
 //
 // Run keeps waiting through a database outage. If the client has worked before, Run also waits while the table or a
 // permission is missing, as happens during a restore. It returns nil once ctx has been canceled and the process has

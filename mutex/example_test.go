@@ -222,12 +222,12 @@ func ExampleWithMaxHold() {
 }
 
 // A shutdown signal should interrupt the wait for a lock, but not work that has already begun.
-func ExampleWithParent() {
+func ExampleWithoutCancel() {
 	locks := newClient()
 	running, shutDown := context.WithCancel(context.Background())
 	defer shutDown()
 
-	guard, err := locks.Lock(running, "payment/7", mutex.WithParent(context.WithoutCancel(running)))
+	guard, err := locks.Lock(running, "payment/7", mutex.WithoutCancel())
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -66,11 +66,11 @@ func run(ctx context.Context, dir string, items, workers int, work time.Duration
 	for n := range workers {
 		group.Go(func() error {
 			for range todo {
-				// A signal interrupts the wait for the lock, but not an item that is in progress, because WithParent gives
+				// A signal interrupts the wait for the lock, but not an item that is in progress, because WithoutCancel gives
 				// the work a context that the signal does not cancel.
 				err := locks.Do(stopping, "list", func(ctx context.Context) error {
 					return takeOne(ctx, filepath.Join(dir, "list"), n, work)
-				}, mutex.WithParent(context.WithoutCancel(ctx)))
+				}, mutex.WithoutCancel())
 				if err != nil {
 					return err
 				}

@@ -61,7 +61,13 @@ func (rw *response) interrupt() {
 // cutsResponse reports whether the lock interrupts a response that has begun. If only the request's own context was
 // canceled, the response is treated as it would be without the middleware, so that a download can still finish.
 func (rw *response) cutsResponse(stopped error) bool {
-	return rw.streaming.Load() && stopped != nil && (errors.Is(stopped, mutex.ErrLost) || rw.request.Context().Err() == nil)
+	if stopped == nil || !rw.streaming.Load() {
+		return false
+	}
+
+	// With mutex.WithoutCancel, the request's context can be done without being the reason why the work has stopped.
+	byRequest := errors.Is(context.Cause(rw.request.Context()), context.Cause(rw.guard.Context()))
+	return !byRequest || errors.Is(stopped, mutex.ErrLost)
 }
 
 var errPanicked = errors.New("the handler panicked or called runtime.Goexit")
