@@ -1,4 +1,4 @@
-// Package guard stops work before the lease that protects it expires.
+// Package guard cancels work before the lease that protects it expires.
 //
 // A lease is a lock that expires unless it is renewed. If the renewals fail, another process can acquire the lease as
 // soon as it has expired, so the work must have stopped by then. A [Guard] provides a context that is canceled in time.
@@ -38,5 +38,6 @@
 // renewed, so that the work can stop under its protection.
 //
 // A frozen process notices that its lease has expired only when it runs again, and it may write before it notices.
+// Likewise, a request that was sent before the context was canceled can still take effect under the next holder.
 // [Guard.Token] and [Guard.Fence] protect your data from such writes.
 package guard

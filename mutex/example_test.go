@@ -76,7 +76,7 @@ func ExampleNew_invalid() {
 func ExampleClient_Do() {
 	locks := newClient()
 	err := locks.Do(context.Background(), "invoice/42", func(ctx context.Context) error {
-		fmt.Println("settling the invoice") // pass ctx to every query and HTTP call
+		fmt.Println("verifying the invoice") // pass ctx to every call; to write to the database, use DoTx
 		return ctx.Err()
 	}, mutex.WithWait(time.Second))
 
@@ -91,7 +91,7 @@ func ExampleClient_Do() {
 		fmt.Println("done")
 	}
 	// Output:
-	// settling the invoice
+	// verifying the invoice
 	// done
 }
 
