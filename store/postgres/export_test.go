@@ -53,6 +53,15 @@ func AwaitScan(s *Store) {
 	}
 }
 
+// CheckIdle pings the idle connections as the liveness check does, and returns their number.
+func CheckIdle(s *Store) int {
+	pings, _ := s.pool.takeIdle()
+	for _, ping := range pings {
+		ping(s.pool.life)
+	}
+	return len(pings)
+}
+
 // AwaitSweep waits until the running sweep has ended.
 func AwaitSweep(s *Store) { s.sweeper.Wait() }
 

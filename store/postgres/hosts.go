@@ -126,6 +126,10 @@ func (p *pool) checkServers(cfg *pgxpool.Config, at *address, dialer *net.Dialer
 // Acquire takes a connection from the driver's pool. If the login to the chosen host fails, Acquire tries once more, after a
 // new scan of the hosts.
 func (p *pool) Acquire(ctx context.Context) (*pgxpool.Conn, error) {
+	if !p.own {
+		return p.borrow(ctx)
+	}
+
 	conn, err := p.Pool.Acquire(ctx)
 	//nolint:errorlint // the error of a scan wraps this type too, and must not start another scan
 	if _, failed := err.(*pgconn.ConnectError); failed && p.hosts != nil && !p.target.wantsStandby() {

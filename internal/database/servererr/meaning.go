@@ -90,6 +90,9 @@ func (m Meaning) Classify(ctx context.Context, f Failure) error {
 		}
 		return unavailable
 	}
+	if errors.As(f.Err, new(*HookError)) {
+		m = meaningOfHook(f)
+	}
 	unavailable.Busy, unavailable.RetryAfter = m.Kind == Contention, m.Pause
 	remedy := strings.ReplaceAll(m.Remedy, "{table}", f.Table)
 	switch {

@@ -3,6 +3,7 @@ package sqlpool
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
@@ -77,6 +78,7 @@ const (
 	failed           // the session works, but may need a reset
 	unusable         // see Engine.Unusable
 	broken           // see Engine.Broken
+	panicked         // the driver of the application's pool has panicked
 )
 
 // judge returns the outcome of a call that carried the given number of claims.
@@ -84,6 +86,8 @@ func (e *Engine) judge(err error, claims int) outcome {
 	switch {
 	case err == nil:
 		return worked
+	case errors.As(err, new(*servererr.HookError)):
+		return panicked
 	// An unknown error of a batched statement may come from one of its claims, so the session is kept. If the session
 	// is to blame after all, the next statement for a single claim fails too and closes it.
 	case e.Broken(err) && (claims <= 1 || !e.Unknown(err)):
