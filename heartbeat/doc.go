@@ -30,8 +30,9 @@
 // lease cannot wait for the round after next, so it is renewed in every round too. A lease with an interval of 1 s is
 // in another group, and has no effect on those two. This has several consequences:
 //
-//   - A lease is renewed within 1.1 intervals of its previous renewal, or when the response to that renewal arrives, if
-//     that is later.
+//   - A lease is renewed within 1.1 intervals of its previous renewal, unless the response to that renewal arrives
+//     later. Such an overdue lease waits for other leases only if a round has just begun, and then for at most a tenth
+//     of its interval and 2% of what is left of its trust window.
 //   - One call renews up to 500 leases, and no lease is renewed more than about twice as often as it needs to be.
 //   - Clients that started at the same moment soon drift apart, so they do not hit the database together.
 //

@@ -169,7 +169,9 @@ func (m *model) taken(l *modelLease) {
 	switch {
 	case l.resting:
 	case l.failures == 0:
-		m.check(m.now <= max(l.last+e.interval+tenth+rounding, l.ready), "a target with R %v is sent %v after its last success and %v after it was ready",
+		left := max(l.last+e.trust-l.ready, 0)
+		latest := max(l.last+e.interval+tenth, l.ready+min(tenth, left/50))
+		m.check(m.now <= latest+rounding, "a target with R %v is sent %v after its last success and %v after it was ready",
 			e.interval, m.now-l.last, m.now-l.ready)
 	default:
 		backoff := min(25*time.Millisecond<<(min(l.failures, 10)-1), time.Second, e.interval)
