@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/database/batch"
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
@@ -20,9 +21,17 @@ import (
 const ampleTTL = 20 * time.Second
 
 // Renew implements [store.Store]. It takes one round trip, and more if another session has locked a row.
+// If the server refuses the batch, the claims are renewed one by one.
 func (s *Store) Renew(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
 	s.hosts.AllowCommits()
-	return s.renew(ctx, claims)
+	return batch.Renewal{Send: s.renew, Refused: refusedRenewal}.Do(ctx, claims)
+}
+
+// refusedRenewal implements [batch.Renewal.Refused].
+func refusedRenewal(err error) bool {
+	meaning := meaningOf(err)
+	unknown := number(err) != 0 && meaning == servererr.Meaning{}
+	return unknown || meaning.Kind == servererr.Configuration
 }
 
 func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result, error) {

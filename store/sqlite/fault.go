@@ -32,6 +32,9 @@ func busy(err error) bool {
 	return slices.Contains([]int{lib.SQLITE_BUSY, lib.SQLITE_LOCKED, lib.SQLITE_PROTOCOL}, code(err))
 }
 
+// rejectedRow reports whether a trigger or a constraint has failed a statement.
+func rejectedRow(err error) bool { return code(err) == lib.SQLITE_CONSTRAINT }
+
 // fault gives an error its class. It is for errors before the COMMIT, after which nothing of the operation was or will
 // be applied.
 func (s *Store) fault(op string, err error) error {

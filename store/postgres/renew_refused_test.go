@@ -1,0 +1,39 @@
+package postgres_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+func TestRejectedRowDoesNotFailOtherRenewals(t *testing.T) {
+	t.Parallel()
+	dsn := pgtest.Shared(t)
+	cfg := newTable(t, dsn)
+	s := ready(t, dsn, cfg)
+	alter := "ALTER TABLE " + quote(cfg.Schema, cfg.Table)
+
+	var claims []store.Claim
+	for _, name := range []string{"a", "b", "c"} {
+		c := claim(name, time.Hour)
+		_, err := s.Acquire(t.Context(), c)
+		require.NoError(t, err)
+		claims = append(claims, c)
+	}
+
+	exec(t, dsn, alter+" ADD CONSTRAINT not_today CHECK (name <> 'b') NOT VALID")
+	results, err := s.Renew(t.Context(), claims)
+	require.NoError(t, err)
+	require.NoError(t, results[0].Err)
+	require.ErrorContains(t, results[1].Err, "not_today")
+	require.NoError(t, results[2].Err)
+
+	exec(t, dsn, alter+" DROP CONSTRAINT not_today")
+	results, err = s.Renew(t.Context(), claims)
+	require.NoError(t, err)
+	require.NoError(t, results[1].Err)
+}
