@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	mssqldb "github.com/microsoft/go-mssqldb"
@@ -136,13 +137,21 @@ func (r *registry[T]) all() []T {
 
 // open creates a pool for a connection string.
 func (a *address) open(t table, cfg sqlpool.Config) *pool {
+	var worked atomic.Bool // a login has succeeded, so the string needs no hints
 	return newPool(newConnector(mssqldb.NewConnectorConfig(a.config), func(ctx context.Context, s *sockets) (driver.Conn, error) {
 		c, err := a.connector(ctx)
 		if err != nil {
 			return nil, err
 		}
 		c.Dialer = s
-		return c.Connect(ctx)
+
+		conn, err := c.Connect(ctx)
+		if err == nil {
+			worked.Store(true)
+		} else if !worked.Load() {
+			err = a.explain(err)
+		}
+		return conn, err
 	}).limitBy(a.config), t, cfg)
 }
 

@@ -43,8 +43,8 @@ func (c Config) mssql() mssql.Config {
 // usesEntra reports whether a connection string authenticates with Microsoft Entra ID.
 func usesEntra(address string) bool {
 	config, _ := msdsn.Parse(address) // mssql.Open reports a string that cannot be parsed
-	_, found := config.Parameters["fedauth"]
-	return found
+	method, found := config.Parameters["fedauth"]
+	return found && !dsn.IsSQLPassword(method)
 }
 
 // AsURL returns a URL that leads to the same database as a connection string for SQL Server in the format of ADO.NET or
