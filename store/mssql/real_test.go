@@ -335,6 +335,7 @@ func realNeighbors(t *testing.T, dsn string) {
 		db: pool(t), cfg: mssql.Config{Schema: "leasehold_test", Table: fmt.Sprint("Neighbors ", time.Now().UnixNano())}, pool: pool, rangeLocks: true,
 		open: func(t *testing.T, cfg mssql.Config) *mssql.Store { return connect(t, dsn, cfg) },
 	}
+	s.hasMerge = property(t, s.db, "Babelfish") != "1"
 	leftovers := []string{s.sql("DROP TABLE {table}")}
 	t.Cleanup(func() { remove(t, s.db, leftovers) })
 	s.login = func(t *testing.T, name, password string) *mssql.Store {
