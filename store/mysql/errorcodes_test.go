@@ -16,3 +16,11 @@ func TestUnreadableTokenCounterIsAnOutageAtFirst(t *testing.T) {
 		require.ErrorIs(t, meaningOf(err).Classify(t.Context(), servererr.Failure{Op: "acquire", MayBeOutage: mayBeOutage, Err: err}), want)
 	}
 }
+
+func TestRouterWithConnectionSharingIsAMisconfiguration(t *testing.T) {
+	reported := &mysql.MySQLError{Number: 4501}
+	err := meaningOf(reported).Classify(t.Context(), servererr.Failure{Op: "acquire", Err: reported})
+
+	require.ErrorIs(t, err, store.ErrMisconfigured)
+	require.ErrorContains(t, err, "connect to the server itself")
+}
