@@ -25,7 +25,8 @@ import (
 // was done or was lost before its Unlock, and each release that the database has not confirmed. The rows of these locks
 // expire by themselves. The error also says how many job outcomes could not be recorded.
 //
-// Close may be called more than once. It closes the store only if [Config].CloseStore is set.
+// Close may be called more than once. It closes the store only if [Config].CloseStore is set. If the server does not
+// respond, that can take a second beyond ctx, because the store lets running statements and logins finish.
 func (c *Client) Close(ctx context.Context) error {
 	c.mu.Lock()
 	c.closed = true
