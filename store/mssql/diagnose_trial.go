@@ -60,6 +60,7 @@ func (s *Store) diagnoseHints(earlier *error) store.Finding {
 // goroutines, and must not be closed.
 func (s *Store) forTrial(o operations) *Store {
 	t := &Store{pool: s.pool, table: s.table, sql: s.sql, server: s.server, operations: o}
+	t.onlyBatches = true
 	t.sweeper.Stop()
 	return t
 }

@@ -48,7 +48,7 @@ const (
 // problem, or if the server could be a replica.
 func (s *Store) Diagnose(ctx context.Context) []store.Finding {
 	trial := doctor.Target{
-		Store: s,
+		Store: diagnosed{s}, // its Renew has no fallback that would hide a refused batch
 		InTx:  s.pool.InTx,
 		Began: time.Now(),
 	}
