@@ -15,7 +15,9 @@ import (
 // because nobody else could.
 func Acquire(ctx context.Context, job Job, host Host, d time.Duration, deliver func(mutex.Handle) error) error {
 	r := newRunner(job, host)
-	defer r.receiveSignals(ctx)()
+	stopSignals := r.receiveSignals(ctx)
+	defer stopSignals()
+
 	return r.withLock(func(guard *mutex.Guard) error {
 		handle, err := r.client.Detach(guard, d)
 		if err != nil {
@@ -24,11 +26,16 @@ func Acquire(ctx context.Context, job Job, host Host, d time.Duration, deliver f
 		}
 		if sig := r.pendingSignal(); sig != 0 {
 			err = interrupted(sig)
-		} else if err = deliver(handle); err == nil {
+		} else {
+			err = deliver(handle)
+		}
+		if err == nil {
 			return nil
 		}
+
 		if err := r.client.Release(context.Background(), handle); err != nil {
-			r.Notices.Fault("%s could not be released again, and stays locked for up to %s: %s", display.Quote(guard.Name()), display.Span(d), r.Explain(err))
+			r.Notices.Fault("%s could not be released again, and stays locked for up to %s: %s",
+				display.Quote(guard.Name()), display.Span(d), r.Explain(err))
 		}
 		return err
 	})
