@@ -20,16 +20,19 @@ import (
 
 // command has the arguments of execve.
 type command struct {
-	Path      string
-	Args, Env []string
+	Path string
+	Args []string
+	Env  []string
 }
 
 // findCommand finds the file that execvp would execute. Whether it may be executed is for the kernel to decide.
 func findCommand(argv, env []string) (command, error) {
 	name := argv[0]
-	path, missing := name, error(unix.ENOENT)
+	path := name
+	missing := error(unix.ENOENT)
 	if name != "" && !strings.Contains(name, "/") {
-		path, missing = search(name, env), errors.New("not found in PATH")
+		path = search(name, env)
+		missing = errors.New("not found in PATH")
 	}
 	if exists(path) {
 		return command{Path: path, Args: argv, Env: env}, nil
@@ -81,6 +84,7 @@ func (c command) explain(errno syscall.Errno) error {
 	if errno != unix.ENOEXEC && errno != unix.ENOENT {
 		return errno
 	}
+
 	line := firstLine(c.Path)
 	rest, script := strings.CutPrefix(line, "#!")
 	interpreter, _, _ := strings.Cut(strings.TrimLeft(rest, " \t"), " ")

@@ -20,8 +20,9 @@ const maxBatchLine = 8191
 
 // command has the arguments of CreateProcess.
 type command struct {
-	Path, Line string
-	Env        []string
+	Path string
+	Line string
+	Env  []string
 }
 
 // findCommand finds a program or a batch file, by the PATH and PATHEXT of this process.
@@ -52,7 +53,8 @@ func notFound(name string, err error) error {
 	case errors.Is(err, exec.ErrDot):
 		e.Err = fmt.Errorf(`not found in PATH; for the one in this directory, write .\%s`, name)
 	case hasDirectory && statErr == nil:
-		e.Code, e.Err = CodeNotExecutable, errNoProgram
+		e.Code = CodeNotExecutable
+		e.Err = errNoProgram
 	case strings.ContainsAny(name, " \t|&<>"):
 		e.Err = errors.New(`not found; for a shell command, write -- cmd /c "COMMAND"`)
 	case hasDirectory:
@@ -87,15 +89,18 @@ func batchLine(words []string) (string, error) {
 		}
 		switch {
 		case strings.ContainsAny(word, "%\"\r\n"):
-			return "", fmt.Errorf(`%s has %%, " or a line break, which cmd.exe would interpret; pass such text in a variable of the environment`, what)
+			return "", fmt.Errorf(`%s has %%, " or a line break, which cmd.exe would interpret; `+
+				`pass such text in a variable of the environment`, what)
 		case word != "" && !strings.ContainsFunc(word, special):
 			quoted[i] = word
 		case strings.HasSuffix(word, `\`): // a program to which the batch file passes it would read \" as a quote in the text
-			return "", fmt.Errorf(`%s needs quotes and ends with \, which a batch file cannot pass on; leave out the last \`, what)
+			return "", fmt.Errorf(`%s needs quotes and ends with \, which a batch file cannot pass on; `+
+				`leave out the last \`, what)
 		default:
 			quoted[i] = `"` + word + `"`
 		}
 	}
+
 	// The option /d skips AutoRun commands, /v:off makes "!" an ordinary character, and /s removes only the outer
 	// quotes.
 	line := `cmd.exe /d /v:off /s /c "` + strings.Join(quoted, " ") + `"`

@@ -31,6 +31,7 @@ func awaitDeadline(pipe uintptr) {
 	if unix.SetNonblock(feed, true) != nil {
 		return
 	}
+
 	raisePriority()
 	timer := newBootTimer()
 	deadline := never

@@ -52,9 +52,13 @@ func asProcess(info *unix.KinfoProc) process {
 	pid := int(info.Proc.P_pid)
 	session, err := unix.Getsid(pid)
 	return process{
-		pid: pid, parent: int(info.Eproc.Ppid), group: int(info.Eproc.Pgid), session: session,
-		name: unix.ByteSliceToString(info.Proc.P_comm[:]), started: info.Proc.P_starttime.Nano(),
-		dead: info.Proc.P_stat == stateZombie || err == unix.ESRCH,
+		pid:     pid,
+		parent:  int(info.Eproc.Ppid),
+		group:   int(info.Eproc.Pgid),
+		session: session,
+		name:    unix.ByteSliceToString(info.Proc.P_comm[:]),
+		started: info.Proc.P_starttime.Nano(),
+		dead:    info.Proc.P_stat == stateZombie || err == unix.ESRCH,
 	}
 }
 

@@ -79,6 +79,7 @@ func supervise(args []string) error {
 		}
 		handles = append(handles, uintptr(handle))
 	}
+
 	t, err := becomeSupervisor(handles)
 	if err != nil {
 		return err
@@ -101,7 +102,8 @@ func supervise(args []string) error {
 	send(report{})
 	for t.command.Load() == 0 {
 		var o order
-		if received := orders.Decode(&o) == nil; !received || BootClock() >= o.Deadline {
+		received := orders.Decode(&o) == nil
+		if !received || BootClock() >= o.Deadline {
 			break
 		}
 		if err := t.start(o.Command); err != nil {

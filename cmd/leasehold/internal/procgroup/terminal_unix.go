@@ -35,7 +35,8 @@ func (g *Group) GiveTerminal() error {
 // no longer exists.
 func (g *Group) TakeTerminal() {
 	_ = toForeground(unix.Getpgrp(), func(front int) bool {
-		return front == g.tree.supervisor || front == int(g.tree.command.Load()) || unix.Kill(-front, 0) == unix.ESRCH
+		ofCommand := front == g.tree.supervisor || front == int(g.tree.command.Load())
+		return ofCommand || unix.Kill(-front, 0) == unix.ESRCH
 	})
 }
 

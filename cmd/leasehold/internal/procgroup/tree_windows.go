@@ -31,6 +31,7 @@ func startSupervisor(streams [3]*os.File, ends [pipes]*os.File) (*tree, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	job, err := newJob()
 	if err != nil {
 		return nil, fmt.Errorf("create a Job Object: %w", err)
@@ -42,6 +43,7 @@ func startSupervisor(streams [3]*os.File, ends [pipes]*os.File) (*tree, error) {
 	for _, handle := range handles {
 		sys.AdditionalInheritedHandles = append(sys.AdditionalInheritedHandles, syscall.Handle(handle))
 	}
+
 	supervisor, err := os.StartProcess(path, supervisorArgs(handles), &os.ProcAttr{
 		Env:   []string{"SystemRoot=" + os.Getenv("SystemRoot")},
 		Files: streams[:],
@@ -84,8 +86,9 @@ var (
 // processes returns the processes of the job, up to 1,024 of them.
 func (t *tree) processes() (found []Process) {
 	var list struct { // JOBOBJECT_BASIC_PROCESS_ID_LIST
-		_, listed uint32
-		pids      [1024]uintptr
+		_      uint32
+		listed uint32
+		pids   [1024]uintptr
 	}
 	_, _, _ = queryJobInformation.Call(uintptr(t.job), windows.JobObjectBasicProcessIdList,
 		uintptr(unsafe.Pointer(&list)), unsafe.Sizeof(list), 0)
@@ -113,8 +116,10 @@ func programName(pid uint32) string {
 // hasAtMost reports whether the job is known to have no more than n living processes, with the supervisor.
 func (t *tree) hasAtMost(n uint32) bool {
 	var accounting struct { // JOBOBJECT_BASIC_ACCOUNTING_INFORMATION
-		_               [4]int64
-		_, _, active, _ uint32
+		_      [4]int64
+		_      [2]uint32
+		active uint32
+		_      uint32
 	}
 	ok, _, _ := queryJobInformation.Call(uintptr(t.job), windows.JobObjectBasicAccountingInformation,
 		uintptr(unsafe.Pointer(&accounting)), unsafe.Sizeof(accounting), 0)
