@@ -16,6 +16,9 @@ type DB struct {
 	*sql.DB
 	Commits atomic.Int64
 
+	// OnBegin, if it is set, decides whether each transaction begins.
+	OnBegin func() error
+
 	// OnCommit, if it is set, decides the result of each commit.
 	OnCommit func() error
 }
@@ -40,13 +43,19 @@ func Begin(t testing.TB) *sql.Tx {
 // conn serves as the connector, the connection and the transaction all at once.
 type conn struct{ db *DB }
 
-func (c conn) Connect(context.Context) (driver.Conn, error)                 { return c, nil }
-func (c conn) Driver() driver.Driver                                        { return nil }
-func (c conn) Prepare(string) (driver.Stmt, error)                          { return nil, errors.ErrUnsupported }
-func (c conn) Close() error                                                 { return nil }
-func (c conn) Begin() (driver.Tx, error)                                    { return c, nil }
-func (c conn) BeginTx(context.Context, driver.TxOptions) (driver.Tx, error) { return c, nil }
-func (c conn) Rollback() error                                              { return nil }
+func (c conn) Connect(context.Context) (driver.Conn, error) { return c, nil }
+func (c conn) Driver() driver.Driver                        { return nil }
+func (c conn) Prepare(string) (driver.Stmt, error)          { return nil, errors.ErrUnsupported }
+func (c conn) Close() error                                 { return nil }
+func (c conn) Begin() (driver.Tx, error)                    { return c, nil }
+func (c conn) Rollback() error                              { return nil }
+
+func (c conn) BeginTx(context.Context, driver.TxOptions) (driver.Tx, error) {
+	if c.db.OnBegin != nil {
+		return c, c.db.OnBegin()
+	}
+	return c, nil
+}
 
 func (c conn) Commit() error {
 	c.db.Commits.Add(1)
