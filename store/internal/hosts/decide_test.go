@@ -169,7 +169,7 @@ func TestRunningProcessRemembersItsCluster(t *testing.T) {
 		"and ignores the former primary":    {reconnecting(second, is(second), is(first)), do(use, 0)},
 		"it does not go back at once":       {reconnecting(second, down, is(first)), do(postpone, 1)},
 		"but after the waiting period":      {waited(reconnecting(second, down, is(first))), do(use, 1)},
-		"or if its host is read-only":       {reconnecting(second, is(standby), is(first)), do(use, 1)},
+		"a read-only host proves nothing":   {reconnecting(second, is(standby), is(first)), do(postpone, 1)},
 		"another replica proves nothing":    {reading, do(postpone, 1)},
 		"its host may only be slow":         {waited(reconnecting(second, silent(dialing, longPatience-1), is(first))), do(wait)},
 		"its own host has gone back":        {reconnecting(second, is(first), down), do(postpone, 0)},
@@ -182,6 +182,21 @@ func TestRunningProcessRemembersItsCluster(t *testing.T) {
 		"it reads from its own system":      {reconnecting(first, down, is(inSystem("two", readable)), is(readable)), do(use, 2)},
 		"a promotion that cannot commit":    {reconnecting(second, down, is(third)), do(noUsableHost)},
 		"its primary has lost the standbys": {reconnecting(second, is(primary(2, LacksQuorum, 0)), is(third)), do(use, 0)},
+	})
+}
+
+func TestSwitchoverLeadsToNoStrayPrimary(t *testing.T) {
+	own := primary(2, NoQuorum, 1)
+	foreign := is(inSystem("two", own))
+	demoted := standby
+	demoted.Standby = true
+
+	check(t, map[string]example{
+		"an old primary":             {reconnecting(own, is(demoted), is(primary(1, NoQuorum, 0))), do(postpone, 1)},
+		"one with followers":         {reconnecting(own, is(demoted), is(primary(1, NoQuorum, 2))), do(postpone, 1)},
+		"one of another system":      {reconnecting(own, is(demoted), foreign), do(postpone, 1)},
+		"the host has joined it":     {reconnecting(own, is(inSystem("two", demoted)), foreign), do(use, 1)},
+		"the switchover is complete": {reconnecting(own, is(demoted), is(primary(3, NoQuorum, 0))), do(use, 1)},
 	})
 }
 
@@ -246,6 +261,9 @@ func violation(s situation, v verdict) string {
 		}
 		if !s.memory.isFamiliar(chosen.node) && !s.reports[0].hasNode() {
 			return "it leaves its system or its timeline while its own host is down"
+		}
+		if !s.memory.isFamiliar(chosen.node) && !chosen.node.IsForeign(s.memory.primary) {
+			return "it goes back to an earlier timeline without waiting"
 		}
 		for _, r := range s.reports {
 			if r.isPending() && r.silence == 0 {

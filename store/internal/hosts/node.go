@@ -44,6 +44,9 @@ type Node struct {
 	Role   Role
 	Quorum Quorum
 
+	// Standby is true for a PostgreSQL replica that is in recovery, as opposed to one that a setting has made read-only.
+	Standby bool
+
 	// Refusal is the error for a store that tries to use this node. It is nil for a primary, and for a replica if the
 	// connection string allows reading from one.
 	Refusal error

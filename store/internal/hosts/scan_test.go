@@ -27,6 +27,7 @@ func TestEveryChangeHasTheSameWaitingPeriod(t *testing.T) {
 		"a restore":                   {earlier, stopped, 0},
 		"an undone promotion":         {stopped, earlier, 1},
 		"another system":              {stopped, foreign, 1},
+		"its own host is read-only":   {behavior{node: standby}, earlier, 1},
 		"its own host is frozen":      {behavior{frozen: true}, foreign, 1},
 		"its own host has no standby": {behavior{node: primary(2, LacksQuorum, 0)}, earlier, 1},
 	} {
