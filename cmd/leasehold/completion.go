@@ -92,7 +92,7 @@ func (a *app) suggest(cmd *cobra.Command, args []string, find func(context.Conte
 	a.notices.Level = display.Silent // a message would garble the command line that the user is typing
 	ctx, cancel := context.WithTimeout(cmd.Context(), time.Second)
 	defer cancel()
-	if st, err := a.open(ctx, address.Existing); err == nil {
+	if st, err := a.open(ctx, address.ReadOnly); err == nil {
 		defer st.Close()
 		find(ctx, st, func(word, about string) {
 			if display.Plain(word+about) == word+about { // skip text that could control the terminal

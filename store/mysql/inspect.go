@@ -15,6 +15,7 @@ import (
 
 // Get implements [store.Inspector].
 func (s *Store) Get(ctx context.Context, name string) (store.Lease, error) {
+	s.prepareRead(ctx)
 	return inspect.Get(ctx, name, func(ctx context.Context, name string) (store.Lease, error) {
 		rows, err := s.read(ctx, sqlpool.Call{Op: "get", Cancel: true}, []string{name})
 		return rows[name], err
@@ -23,6 +24,7 @@ func (s *Store) Get(ctx context.Context, name string) (store.Lease, error) {
 
 // List implements [store.Inspector].
 func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[store.Lease, error] {
+	s.prepareRead(ctx)
 	return inspect.List(ctx, prefix, inspect.Paged(s.page))
 }
 
@@ -52,6 +54,8 @@ func (s *Store) Survey(ctx context.Context, names []string) (store.Survey, error
 	if err := store.ValidateSurvey(names); err != nil {
 		return store.Survey{}, err
 	}
+	s.hosts.AllowCommits() // a bulk read is the first step of a lock on a set
+
 	rows, err := s.read(ctx, sqlpool.Call{Op: "survey"}, names)
 	if err != nil {
 		return store.Survey{}, err

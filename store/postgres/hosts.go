@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
 	"github.com/aaravsoft/leasehold/store/internal/server"
@@ -209,6 +210,14 @@ func (p *pool) openForScan(ctx context.Context, c *pgconn.Config, dial hosts.Dia
 		Read:   conn.Ping,
 		Close:  func() { _ = conn.Close(p.life) },
 	}, nil
+}
+
+// prepareRead lets a read choose its host like a write, if its caller is going to write.
+func (s *Store) prepareRead(ctx context.Context) {
+	if call.IsBeforeWrite(ctx) {
+		s.pool.requirePrimary()
+		s.pool.hosts.AllowCommits()
+	}
 }
 
 // testCommitSQL returns a change for which the primary waits in the same way as for a grant. It changes nothing on a

@@ -62,8 +62,15 @@ func (l *List) errSplitBrain(s *situation, hosts []int) error {
 		}
 		primaries = append(primaries, name)
 	}
+
+	effect := "so no lock is granted or renewed"
+	needsQuorum := func(host int) bool { return s.reports[host].node.Quorum == NeedsQuorum }
+	if !l.writes.Load() && slices.ContainsFunc(hosts, needsQuorum) {
+		effect = "and a program that only reads cannot test which of them can commit"
+	}
+
 	return &servererr.AdviceError{
-		Err:    fmt.Errorf("split brain: %s are independent primaries, so no lock is granted or renewed", strings.Join(primaries, " and ")),
+		Err:    fmt.Errorf("split brain: %s are independent primaries, %s", strings.Join(primaries, " and "), effect),
 		Remedy: SplitBrainRemedy,
 	}
 }

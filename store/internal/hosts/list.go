@@ -98,8 +98,8 @@ func (l *List) Scanning() bool {
 	return l.scan != nil
 }
 
-// AllowCommits lets scans make test commits. A store calls it before it writes, so that a program that only reads never
-// writes. It does nothing on a nil List.
+// AllowCommits lets scans make test commits. A store calls it before a write, and before a read that leads to one, so that
+// a program that only reads never writes. It does nothing on a nil List.
 func (l *List) AllowCommits() {
 	if l != nil {
 		l.writes.Store(true)

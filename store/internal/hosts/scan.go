@@ -26,6 +26,7 @@ type scan struct {
 	inRound bool
 	age     time.Duration // since the start of the last round
 	careful bool          // a slow host has turned out to be a second primary, so this round waits longer
+	writes  bool          // test commits were allowed when this round began
 }
 
 // probe is the examination of one host.
@@ -87,7 +88,9 @@ func (s *scan) advance(elapsed time.Duration) bool {
 		if !needed {
 			return s.idle(pending)
 		}
-		s.inRound, s.age = true, 0
+		s.inRound = true
+		s.age = 0
+		s.writes = l.writes.Load()
 	}
 	s.act(s.situation())
 	return true
@@ -161,7 +164,10 @@ func (s *scan) act(now *situation) {
 		err := l.errSplitBrain(now, v.hosts)
 		l.split, l.memory.waiting = true, time.Time{}
 		l.leave(err)
-		l.conclude(err)
+		// If the store's first write has joined a round that could only read, it waits for a round with test commits.
+		if s.writes == l.writes.Load() {
+			l.conclude(err)
+		}
 		s.endRound()
 	case postpone:
 		l.memory.beginWaiting()

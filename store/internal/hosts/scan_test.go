@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -115,5 +116,24 @@ func TestScanCommitsOnlyWhereTheStoreWouldLock(t *testing.T) {
 	simulate(t, []behavior{{node: galera(2)}, {node: inSystem("two", galera(2))}}, func(t *testing.T, c *cluster) {
 		c.refuses("split brain")
 		require.Zero(t, c.commits, "a new process cannot know which system replicates from the other")
+	})
+}
+
+func TestFirstWriteDoesNotInheritTheSplitBrainOfAReader(t *testing.T) {
+	old := behavior{node: primary(1, NeedsQuorum, 1), stuck: true}
+	promoted := behavior{node: primary(2, NeedsQuorum, 1)}
+
+	simulate(t, []behavior{old, promoted, {frozen: true}}, func(t *testing.T, c *cluster) {
+		c.writes.Store(false)
+		c.refuses("a program that only reads cannot test")
+
+		var reader sync.WaitGroup
+		defer reader.Wait()
+		reader.Go(func() { _, _ = c.Choose(t.Context()) })
+		synctest.Wait() // Both primaries have passed a read, and the round waits for the frozen host.
+		require.Zero(t, c.commits)
+
+		c.AllowCommits()
+		c.chooses(1)
 	})
 }
