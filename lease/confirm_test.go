@@ -72,6 +72,21 @@ func TestReplicas(t *testing.T) {
 		require.ErrorIs(r, l.TryRenew(r.Context()), store.ErrLost)
 		r.requireRowOf(l)
 	})
+	bubble(t, "a deadline does not hide that a replica is behind", func(r *rig) {
+		l, st := r.replicated(0)
+		for _, try := range []func(context.Context) error{l.TryAcquire, l.TryRenew} {
+			st.lag.Store(int64(time.Hour))
+			ctx, cancel := context.WithTimeout(r.Context(), time.Second)
+			err := try(ctx)
+			cancel()
+			require.ErrorIs(r, err, replicas.ErrNotConfirmed)
+			require.ErrorIs(r, err, context.DeadlineExceeded)
+			require.ErrorIs(r, err, store.ErrUnavailable)
+
+			st.lag.Store(0)
+			require.NoError(r, try(r.Context()))
+		}
+	})
 	bubble(t, "a late response to a renewal does not count", func(r *rig) {
 		l, _ := r.heldUntilReplicationStops()
 		r.sleepUntil(time.Second)
