@@ -68,6 +68,14 @@ func TestDefaultsOfTheServerChangeNothing(t *testing.T) {
 	require.Equal(t, held.Owner, row.Owner)
 	_, err = reader.Acquire(t.Context(), claim("other"))
 	require.ErrorContains(t, err, "the server is read-only")
+
+	t.Log("a replica does not respond to a poll, although that only reads")
+	poll := claim("job")
+	poll.Waits = true
+	poll.Waited = time.Second
+	_, err = reader.Acquire(t.Context(), poll)
+	require.ErrorContains(t, err, "the server is read-only")
+
 	h.ask("SET GLOBAL read_only = OFF")
 	require.NoError(t, one(s.Renew(t.Context(), []store.Claim{held})))
 
