@@ -3,6 +3,9 @@ package promises
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -78,10 +81,11 @@ func (c *trial) checkResult(err error) {
 		return
 	}
 	retries := !c.way.oneAttempt || c.worked
+	losesWork := c.worked && (c.fault.harm == mayLose || c.way.overtaken)
 	classes := 0
 	for class, possible := range map[error]bool{
 		mutex.ErrHeld:          c.contended.Load(),
-		mutex.ErrLost:          c.adopted.Load() || c.fault.harm == mayLose && c.worked,
+		mutex.ErrLost:          c.adopted.Load() || c.way.ended || losesWork,
 		mutex.ErrUnavailable:   c.hit.Load() && (c.fault.harm != harmless || !retries) || !c.db.simulated(),
 		mutex.ErrInvalid:       false,
 		mutex.ErrMisconfigured: false,
@@ -94,6 +98,8 @@ func (c *trial) checkResult(err error) {
 	switch {
 	case classes == 0 && stopped && (errors.Is(err, context.Canceled) || errors.Is(err, mutex.ErrClosed)):
 	case classes == 0 && errors.Is(err, errStatement) && (stopped || c.failedOver.Load()):
+	case classes == 2 && c.way.overtaken && c.failedOver.Load():
+		assert.ErrorIs(c, err, mutex.ErrLost) // DoTx joins the loss with the failure of the transaction's connection.
 	default:
 		assert.Equal(c, 1, classes, "true result: the number of classes of this error: %v", err)
 	}
@@ -124,9 +130,38 @@ func (c *trial) within(limit, took time.Duration, what string) {
 
 // checkRows checks the no-orphan-row rule. Its only exception is the row of a delayed Acquire, for at most one TTL.
 func (c *trial) checkRows() {
-	for row, err := range c.db.List(c.t.Context(), c.name) {
-		if assert.NoError(c, err) && row.Left > 0 && (row.Owner != c.orphan || row.Left > ttl) {
+	names := c.claimedNames()
+	for row, err := range c.db.List(c.t.Context(), "") {
+		assert.NoError(c, err)
+		ofThisTrial := strings.HasPrefix(row.Name, c.name) || slices.Contains(names, row.Name)
+		excused := row.Owner == c.orphan && row.Left <= ttl
+		if ofThisTrial && row.Left > 0 && !excused {
 			c.Errorf("no row left behind: %s still holds %q for %v", row.Owner, row.Name, row.Left)
 		}
 	}
+
+	if c.db.simulated() { // A waiter that gives up lets its row expire, and only fake time waits for that.
+		assert.Empty(c, c.nextWaiters(), "no row left behind: somebody is still next in line")
+	}
+}
+
+// checkLeftLine checks that a grant has deleted its next-waiter row. That row would expire before checkRows could see it.
+func (c *trial) checkLeftLine() {
+	for name, waiter := range c.nextWaiters() {
+		holder, _ := c.db.Get(c.t.Context(), name)
+		assert.NotEqual(c, holder.Owner, waiter.Owner, "no row left behind: the holder is still next in line")
+	}
+}
+
+// nextWaiters returns the live next-waiter rows, which List hides.
+func (c *trial) nextWaiters() map[string]store.Lease {
+	rows, err := c.db.NextInLine(c.t.Context(), c.claimedNames())
+	assert.NoError(c, err)
+	return rows
+}
+
+func (c *trial) claimedNames() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Keys(c.claimed))
 }

@@ -28,6 +28,7 @@ import (
 type table interface {
 	store.Store
 	store.Inspector
+	store.LineInspector
 	store.Finisher
 	store.Surveyor
 	io.Closer

@@ -30,6 +30,26 @@ var handleWays = []way{
 	{name: "Borrow", limit: adoptLimit, release: unlockLimit, prepare: receiveHandle, call: borrow, verify: verifyBorrow},
 	{name: "Release while borrowed", limit: handleLimit, noWork: true, oneAttempt: true, fakeTimeOnly: true, prepare: lend, call: release, verify: verifyRelease},
 	{name: "Borrow while borrowed", limit: adoptLimit, release: unlockLimit, fakeTimeOnly: true, prepare: lend, call: borrow, verify: verifyBorrow},
+
+	// These ways need a witness row.
+	{
+		name:    "Extend after the end",
+		limit:   handleLimit,
+		noWork:  true,
+		ended:   true,
+		prepare: endHandle,
+		call:    extend,
+		verify:  verifyEnded,
+	},
+	{
+		name:       "Release on a former primary",
+		limit:      handleLimit,
+		noWork:     true,
+		oneAttempt: true,
+		prepare:    misroute,
+		call:       release,
+		verify:     verifyRelease,
+	},
 }
 
 func lock(c *trial) {
@@ -49,6 +69,18 @@ func receiveHandle(c *trial) {
 	require.NoError(c.t, err)
 	c.expires = row.Expires
 	c.db.elapse(time.Second)
+}
+
+func endHandle(c *trial) {
+	receiveHandle(c)
+	require.True(c.t, c.releaseHandle())
+	c.db.elapse(time.Second) // The replicas get the release.
+}
+
+// misroute connects the client to a former primary, which has never seen the handle.
+func misroute(c *trial) {
+	receiveHandle(c)
+	c.misrouted.Store(true)
 }
 
 // lend lets another process borrow the lock until shortly after the call has begun. It has held the lock for so long
@@ -98,6 +130,10 @@ func verifyExtend(c *trial, result error) {
 		assert.Greater(c, row.Expires, c.expires, "true result: the lock lasts longer")
 	}
 	verifyBorrow(c, result)
+}
+
+func verifyEnded(c *trial, result error) {
+	assert.Error(c, result, "true result: the handle had ended")
 }
 
 func verifyBorrow(c *trial, _ error) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/testkit/callpath"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/memory"
 )
 
 // link is the network between the client under test and its store. It hands each request to [trial.carry].
@@ -66,13 +67,25 @@ func (l link) Acquire(ctx context.Context, claim store.Claim) (store.Lease, erro
 	if claim.Name == unreachable {
 		return store.Lease{}, refuse(&request{op: "acquire"})
 	}
+	if !claim.Record {
+		l.c.locked(func() { l.c.claimed[claim.Name] = true })
+	}
 	return send(ctx, l.c, "acquire", []store.Claim{claim}, func(ctx context.Context) (store.Lease, error) {
+		if l.c.misrouted.Load() { // The commit fails, so the store moves to the real primary.
+			l.c.misrouted.Store(false)
+			return store.Lease{}, drop(&request{op: "acquire"})
+		}
 		return callpath.Records(l.c.db.table).Acquire(ctx, claim)
 	})
 }
 
 func (l link) Renew(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
-	return send(ctx, l.c, "renew", claims, func(ctx context.Context) ([]store.Result, error) { return l.c.db.Renew(ctx, claims) })
+	return send(ctx, l.c, "renew", claims, func(ctx context.Context) ([]store.Result, error) {
+		if l.c.misrouted.Load() {
+			return memory.New().Renew(ctx, claims)
+		}
+		return l.c.db.Renew(ctx, claims)
+	})
 }
 
 func (l link) Release(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
@@ -86,7 +99,12 @@ func (l link) Finish(ctx context.Context, claim store.Claim, hold time.Duration)
 }
 
 func (l link) Get(ctx context.Context, name string) (store.Lease, error) {
-	return send(ctx, l.c, "get", nil, func(ctx context.Context) (store.Lease, error) { return l.reader().Get(ctx, name) })
+	return send(ctx, l.c, "get", nil, func(ctx context.Context) (store.Lease, error) {
+		if l.c.misrouted.Load() {
+			return store.Lease{}, store.ErrNotFound
+		}
+		return l.reader().Get(ctx, name)
+	})
 }
 
 func (l link) Survey(ctx context.Context, names []string) (store.Survey, error) {

@@ -41,6 +41,9 @@ func TestOnRealDatabases(t *testing.T) {
 			t.Parallel()
 			db := open(t)
 			for _, w := range ways {
+				if w.overtaken && db.oneWriter { // No rival can write during the transaction.
+					continue
+				}
 				for _, f := range faults {
 					if f.instant && !w.fakeTimeOnly {
 						t.Run(w.name+"/"+f.name, func(t *testing.T) { runCell(t, db, w, f) })

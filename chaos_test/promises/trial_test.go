@@ -53,6 +53,7 @@ type trial struct {
 
 	hit        atomic.Bool // the fault has begun
 	stale      atomic.Bool // reads go to a secondary that lags
+	misrouted  atomic.Bool // reads and renewals go to a former primary with an empty table
 	failedOver atomic.Bool
 	contended  atomic.Bool             // another process has held the lock during the call
 	adopted    atomic.Bool             // another process has adopted the handle
@@ -65,7 +66,8 @@ type trial struct {
 	ahead   int       // the number of steps until the fault begins, or zero if it will not begin
 	route   route     // of all requests during a disturbance; otherwise nil
 	holders map[string]func() bool
-	orphan  string // the owner of an Acquire that was executed without the client's knowledge
+	claimed map[string]bool // the names that the client has asked for, including those of witness rows
+	orphan  string          // the owner of an Acquire that was executed without the client's knowledge
 	log     []string
 
 	began, stopped, workBegan, workEnded, returned time.Time // stopped is the time of the cancellation or Close
@@ -75,7 +77,7 @@ func newTrial(t *testing.T, db *database, w way, f fault, step int) *trial {
 	db.trials++
 	c := &trial{
 		t: t, db: db, way: w, fault: f, step: step, id: db.trials, name: fmt.Sprintf("%d/job", db.trials),
-		healed: make(chan struct{}), holders: map[string]func() bool{}, began: time.Now(),
+		healed: make(chan struct{}), holders: map[string]func() bool{}, claimed: map[string]bool{}, began: time.Now(),
 	}
 	c.idle.L, c.store = &c.mu, callpath.Batched(link{c})
 	c.ctx, c.cancel = context.WithCancel(t.Context())
@@ -267,6 +269,7 @@ func (c *trial) holding(live func() bool, f func()) {
 	c.mark(&c.workBegan)
 	c.note("the work begins")
 	c.enter(subject, live)
+	c.checkLeftLine()
 	f()
 	if !c.way.transacts || !c.db.oneWriter {
 		c.contend()

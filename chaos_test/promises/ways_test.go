@@ -33,8 +33,10 @@ type way struct {
 	oneAttempt   bool              // a single failed request may fail the call
 	noWork       bool              // the call gives no guard
 	transacts    bool              // the work runs in a transaction
+	overtaken    bool              // a rival gets the lock before the transaction commits
+	ended        bool              // the handle has ended before the call
 	longRow      bool              // the row of the grant outlasts the trial
-	fakeTimeOnly bool              // prepare takes longer than a TTL
+	fakeTimeOnly bool              // prepare has to sleep
 	except       map[string]string // why a fault does not apply
 }
 
@@ -62,13 +64,21 @@ const (
 var patient = mutex.WithWait(wait)
 
 var ways = append([]way{
-	{name: "Lock", limit: waitLimit, release: unlockLimit, call: func(c *trial) error {
-		return c.use(c.locks.Lock(c.ctx, c.name, patient))
-	}},
+	{name: "Lock", limit: waitLimit, release: unlockLimit, call: lockAndWork},
+	{name: "Lock while held", limit: waitLimit, release: unlockLimit, fakeTimeOnly: true, prepare: occupy, call: lockAndWork},
 	{name: "TryLock", limit: tryLimit, release: unlockLimit, oneAttempt: true, call: func(c *trial) error {
 		return c.use(c.locks.TryLock(c.ctx, c.name))
 	}},
 	{name: "DoTx", limit: waitLimit, release: unlockLimit, transacts: true, call: doTx, verify: verifyLedger},
+	{
+		name:      "DoTx overtaken",
+		limit:     waitLimit,
+		release:   unlockLimit,
+		transacts: true,
+		overtaken: true,
+		call:      doTx,
+		verify:    verifyFence,
+	},
 	{name: "Once", limit: minHold / 2, release: unlockLimit + recordLimit, longRow: true, verify: verifyMinHold, call: func(c *trial) error {
 		ran, err := c.locks.Once(c.ctx, c.name, minHold, c.work)
 		assert.Equal(c, c.worked, ran, "true result: whether the job has run")
@@ -109,6 +119,21 @@ func (c *trial) use(g *mutex.Guard, err error) error {
 	return cmp.Or(g.Unlock(), err)
 }
 
+func lockAndWork(c *trial) error { return c.use(c.locks.Lock(c.ctx, c.name, patient)) }
+
+// occupy lets another process hold the lock for long enough that the call gets in line.
+func occupy(c *trial) {
+	g, err := c.others.Lock(c.t.Context(), c.name)
+	require.NoError(c.t, err)
+	c.contended.Store(true)
+	c.enter("the first holder", func() bool { return g.Context().Err() == nil })
+
+	c.spawn(func() {
+		time.Sleep(10 * latency)
+		assert.NoError(c, g.Unlock())
+	})
+}
+
 var errStatement = errors.New("the application's statement has failed")
 
 func doTx(c *trial) error {
@@ -117,10 +142,30 @@ func doTx(c *trial) error {
 			return errors.Join(errStatement, err)
 		}
 		err := c.work(ctx)
+		if err == nil && c.way.overtaken {
+			c.overtake()
+		}
 		c.checkpoint() // The fence and the commit use the application's connection, and not the link.
 		c.mark(&c.workEnded)
 		return err
 	}, patient)
+}
+
+// overtake lets a rival have the lock without the holder noticing, as if the holder's process had been frozen.
+func (c *trial) overtake() {
+	ctx := c.t.Context()
+	row, err := c.db.Get(ctx, c.name)
+	require.NoError(c.t, err)
+	_, err = c.db.Release(ctx, []store.Claim{{Name: row.Name, Owner: row.Owner}})
+	require.NoError(c.t, err)
+
+	c.locked(func() { delete(c.holders, subject) }) // From here on, only the fence protects the ledger.
+	c.contend()
+}
+
+func verifyFence(c *trial, result error) {
+	assert.Error(c, result, "one holder: the transaction has committed after a rival had the lock")
+	verifyLedger(c, result)
 }
 
 func verifyLedger(c *trial, result error) {
