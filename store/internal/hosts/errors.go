@@ -25,7 +25,10 @@ var (
 )
 
 // movedError is the error of a call that the store has ended by moving to another host.
-type movedError struct{ from, to string }
+type movedError struct {
+	from string
+	to   string
+}
 
 func (e *movedError) Error() string {
 	return fmt.Sprintf("the store has moved from %s to %s", e.from, e.to)
@@ -43,6 +46,7 @@ func RetryIfMoved[T any](result T, first error, f func() (T, error)) (T, error) 
 	if _, moved := errors.AsType[*movedError](first); !moved {
 		return result, first
 	}
+
 	result, err := f()
 	if second, ok := errors.AsType[*store.UnavailableError](err); ok && errors.Is(first, store.ErrUnclear) {
 		unclear := *second // callers of a batched statement may share the original
@@ -105,7 +109,8 @@ func (l *List) reasons(s *situation) (all []reason) {
 }
 
 func (l *List) reason(s *situation, host int) reason {
-	switch r := s.reports[host]; {
+	r := s.reports[host]
+	switch {
 	case r.stage == failed && l.config.Meaning(r.err).Kind != servererr.Outage:
 		return reason{misconfigured, r.err}
 	case r.stage == failed:

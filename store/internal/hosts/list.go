@@ -30,7 +30,8 @@ type Session struct {
 
 	// Commit commits a change that leaves nothing behind, and Read only shows that the server responds. Both must return
 	// when ctx is canceled. They are never called for a Node with a Refusal.
-	Commit, Read func(ctx context.Context) error
+	Commit func(ctx context.Context) error
+	Read   func(ctx context.Context) error
 
 	Close func()
 }
@@ -111,7 +112,9 @@ func (l *List) AllowCommits() {
 func (l *List) Choose(ctx context.Context) (*Route, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.doubted && (l.inUse.mayCommit() || !l.scanIsDue()) {
+
+	stopgapExpired := !l.inUse.mayCommit() && l.scanIsDue()
+	if !l.doubted && !stopgapExpired {
 		return l.route, nil
 	}
 	return l.awaitScan(ctx)
@@ -143,7 +146,9 @@ func (l *List) awaitScan(ctx context.Context) (*Route, error) {
 	if l.choice != c {
 		return c.route, c.err
 	}
-	if c.waiters--; c.waiters == 0 {
+
+	c.waiters--
+	if c.waiters == 0 {
 		l.choice = nil
 	}
 	if l.scan != nil {
@@ -173,14 +178,19 @@ func (l *List) scanIsDue() bool {
 
 // use makes a host the current one. It closes the connections to the previous server, if that was a different one.
 func (l *List) use(host int, n Node) {
-	if l.route != nil && (host != l.current || n.IsForeign(l.inUse)) {
+	otherServer := host != l.current || n.IsForeign(l.inUse)
+	if l.route != nil && otherServer {
 		l.leave(&movedError{from: l.config.Names[l.current], to: l.config.Names[host]})
 	}
 	if l.route == nil {
 		l.route = newRoute(l, host)
 	}
+
 	l.memory.remember(host, n)
-	l.current, l.inUse, l.doubted, l.split = host, n, false, false
+	l.current = host
+	l.inUse = n
+	l.doubted = false
+	l.split = false
 	l.conclude(nil)
 }
 
@@ -189,7 +199,8 @@ func (l *List) leave(why error) {
 	if l.route != nil {
 		l.route.end(why)
 	}
-	l.route, l.doubted = nil, true
+	l.route = nil
+	l.doubted = true
 }
 
 // conclude ends the wait of the calls of Choose. They get err only if the current host is in doubt.
@@ -199,6 +210,7 @@ func (l *List) conclude(err error) {
 	if c == nil {
 		return
 	}
+
 	if l.doubted {
 		c.err = err
 	} else {

@@ -28,7 +28,8 @@ func (m *memory) remember(host int, n Node) {
 
 // isFamiliar reports whether a node continues the remembered primary's history, as far as the store can tell.
 func (m *memory) isFamiliar(n Node) bool {
-	return !n.IsForeign(m.primary) && (n.Timeline == 0 || n.Timeline >= m.primary.Timeline)
+	behind := n.Timeline != 0 && n.Timeline < m.primary.Timeline
+	return !n.IsForeign(m.primary) && !behind
 }
 
 // beginWaiting starts the waiting period, unless it is running.
@@ -41,13 +42,17 @@ func (m *memory) waitLeft() time.Duration {
 
 // errWaiting says why the store does not use a node yet, and for how long.
 func (m *memory) errWaiting(n Node) error {
-	why := fmt.Errorf("the server is on timeline %d, but this process has already used timeline %d", n.Timeline, m.primary.Timeline)
+	why := fmt.Errorf("the server is on timeline %d, but this process has already used timeline %d",
+		n.Timeline, m.primary.Timeline)
 	if n.IsForeign(m.primary) {
-		why = fmt.Errorf("the server belongs to system %s, but this process has been using system %s", n.System, m.primary.System)
+		why = fmt.Errorf("the server belongs to system %s, but this process has been using system %s",
+			n.System, m.primary.System)
 	}
+
 	return &servererr.AdviceError{
-		Err:    cmp.Or(n.Refusal, why),
-		Remedy: fmt.Sprintf("if it remains the only primary, this process follows it in %v; stop it if it is the wrong server", m.waitLeft().Round(time.Second)),
+		Err: cmp.Or(n.Refusal, why),
+		Remedy: fmt.Sprintf("if it remains the only primary, this process follows it in %v; stop it if it is the wrong server",
+			m.waitLeft().Round(time.Second)),
 	}
 }
 
@@ -65,13 +70,17 @@ type Single struct {
 func (s *Single) Admit(n Node) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	m := &s.memory
 	wentBack := n.Role == Primary && !m.isFamiliar(n) && !n.IsForeign(m.primary)
-	if wentBack || n.Role == Outsider && m.primary.Quorum == NeedsQuorum {
-		if m.beginWaiting(); m.waitLeft() > 0 {
+	leftCluster := n.Role == Outsider && m.primary.Quorum == NeedsQuorum
+	if wentBack || leftCluster {
+		m.beginWaiting()
+		if m.waitLeft() > 0 {
 			return m.errWaiting(n)
 		}
 	}
+
 	m.remember(0, n)
 	return nil
 }

@@ -38,6 +38,7 @@ func (r *Route) Admit(n Node) error {
 		l.doubted = true
 		return n.Refusal
 	}
+
 	restarted := 0 < n.Uptime && n.Uptime < time.Since(l.scanned)
 	if restarted || !isEquivalent(n, l.inUse, len(l.config.Names)) {
 		l.doubted = true
@@ -48,8 +49,10 @@ func (r *Route) Admit(n Node) error {
 
 // isEquivalent reports whether a scan would treat two nodes alike. The replicas behind a load balancer are all equivalent.
 func isEquivalent(a, b Node, hosts int) bool {
-	return a.Role == b.Role && a.System == b.System && a.Timeline == b.Timeline && a.HasMajority(hosts) == b.HasMajority(hosts) &&
-		(a.Role == Replica || a.Server == b.Server || a.SharesLocks(b, hosts))
+	sameHistory := a.System == b.System && a.Timeline == b.Timeline
+	sameStanding := a.Role == b.Role && a.HasMajority(hosts) == b.HasMajority(hosts)
+	interchangeable := a.Role == Replica || a.Server == b.Server || a.SharesLocks(b, hosts)
+	return sameHistory && sameStanding && interchangeable
 }
 
 // OnLeave is like [context.AfterFunc], but the function runs when the store leaves the host. A store uses it to close
@@ -73,13 +76,16 @@ func (r *Route) Watch() (done func()) {
 	if r == l.route && l.scanIsDue() {
 		l.startScan()
 	}
+
 	count := func(calls int) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if r.overdue += calls; r == l.route && r.overdue > 0 {
+		r.overdue += calls
+		if r == l.route && r.overdue > 0 {
 			l.startScan()
 		}
 	}
+
 	timer := time.AfterFunc(overdueAfter, func() { count(1) })
 	return func() {
 		if !timer.Stop() {

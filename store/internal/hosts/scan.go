@@ -42,7 +42,12 @@ func (l *List) startScan() {
 	case l.scan != nil:
 		l.scan.signal()
 	case l.ctx.Err() == nil:
-		l.scan = &scan{list: l, probes: make([]*probe, len(l.config.Names)), wake: make(chan struct{}, 1), age: overdueAfter}
+		l.scan = &scan{
+			list:   l,
+			probes: make([]*probe, len(l.config.Names)),
+			wake:   make(chan struct{}, 1),
+			age:    overdueAfter,
+		}
 		l.goroutines.Go(l.scan.run)
 	}
 }
@@ -57,7 +62,9 @@ func (s *scan) signal() {
 func (s *scan) run() {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
-	for elapsed := time.Duration(0); s.advance(elapsed); {
+
+	var elapsed time.Duration
+	for s.advance(elapsed) {
 		select {
 		case <-ticker.C:
 			elapsed = tick
@@ -74,6 +81,7 @@ func (s *scan) advance(elapsed time.Duration) bool {
 	l := s.list
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	s.age += elapsed
 	pending := false
 	for _, p := range s.probes {
@@ -82,16 +90,21 @@ func (s *scan) advance(elapsed time.Duration) bool {
 			p.silence += elapsed
 		}
 	}
+
 	if !s.inRound {
 		s.careful = s.foundLatePrimary()
-		needed := s.careful || l.choice != nil || s.isOverdue() && s.age >= overdueAfter || l.route != nil && l.scanIsDue()
+		retryDue := s.isOverdue() && s.age >= overdueAfter
+		routineDue := l.route != nil && l.scanIsDue()
+		needed := s.careful || l.choice != nil || retryDue || routineDue
 		if !needed {
 			return s.idle(pending)
 		}
+
 		s.inRound = true
 		s.age = 0
 		s.writes = l.writes.Load()
 	}
+
 	s.act(s.situation())
 	return true
 }
@@ -115,8 +128,14 @@ func (s *scan) isOverdue() bool { return s.list.route != nil && s.list.route.ove
 func (s *scan) foundLatePrimary() bool {
 	l := s.list
 	for _, p := range s.probes {
-		if p != nil && p.hasNode() && !p.isPending() && p.node.Role == Primary &&
-			(!p.node.SharesLocks(l.inUse, len(s.probes)) || !l.memory.waiting.IsZero() && l.memory.isFamiliar(p.node)) {
+		isPrimary := p != nil && p.hasNode() && !p.isPending() && p.node.Role == Primary
+		if !isPrimary {
+			continue
+		}
+
+		independent := !p.node.SharesLocks(l.inUse, len(s.probes))
+		awaited := !l.memory.waiting.IsZero() && l.memory.isFamiliar(p.node)
+		if independent || awaited {
 			return !s.isOverdue() // while a call is overdue, a new primary is expected: it is the result of the failover
 		}
 	}
@@ -126,8 +145,14 @@ func (s *scan) foundLatePrimary() bool {
 func (s *scan) situation() *situation {
 	l := s.list
 	now := &situation{
-		reports: make([]report, len(s.probes)), memory: l.memory, current: l.current, inUse: l.inUse,
-		doubted: l.doubted, overdue: s.isOverdue(), careful: s.careful || l.split, waited: l.memory.waitLeft() == 0,
+		reports: make([]report, len(s.probes)),
+		memory:  l.memory,
+		current: l.current,
+		inUse:   l.inUse,
+		doubted: l.doubted,
+		overdue: s.isOverdue(),
+		careful: s.careful || l.split,
+		waited:  l.memory.waitLeft() == 0,
 	}
 	for host, p := range s.probes {
 		if p != nil {
@@ -140,7 +165,8 @@ func (s *scan) situation() *situation {
 // act carries out one verdict.
 func (s *scan) act(now *situation) {
 	l := s.list
-	switch v := now.decide(); v.action {
+	v := now.decide()
+	switch v.action {
 	case wait:
 	case describe:
 		for _, host := range v.hosts {
@@ -151,7 +177,9 @@ func (s *scan) act(now *situation) {
 	case commit:
 		for _, host := range v.hosts {
 			p := s.probes[host]
-			p.stage, p.silence, p.writes = committing, 0, l.writes.Load() && now.mayWrite(host)
+			p.stage = committing
+			p.silence = 0
+			p.writes = l.writes.Load() && now.mayWrite(host)
 			p.test <- true
 		}
 	case keep:
@@ -162,7 +190,8 @@ func (s *scan) act(now *situation) {
 		s.endRound()
 	case split:
 		err := l.errSplitBrain(now, v.hosts)
-		l.split, l.memory.waiting = true, time.Time{}
+		l.split = true
+		l.memory.waiting = time.Time{}
 		l.leave(err)
 		// If the store's first write has joined a round that could only read, it waits for a round with test commits.
 		if s.writes == l.writes.Load() {
@@ -184,13 +213,19 @@ func (s *scan) actWithoutHost(now *situation, pending []int) {
 	if pending != nil && s.age < overdueAfter {
 		return
 	}
+
 	reasons := l.reasons(now)
 	err := joinReasons(reasons)
-	if l.current != noHost && (now.reports[l.current].node.Refusal != nil || !now.isFamiliar(l.current)) {
-		l.leave(err)
+	if l.current != noHost {
+		refused := now.reports[l.current].node.Refusal != nil
+		if refused || !now.isFamiliar(l.current) {
+			l.leave(err)
+		}
 	}
+
 	// The calls of Choose keep waiting for a pending host, which may be a primary that is slow.
-	if pending == nil || !l.doubted || reasons[0].relevance == misconfigured && !now.awaitsReport(nil) {
+	hopeless := reasons[0].relevance == misconfigured && !now.awaitsReport(nil)
+	if pending == nil || !l.doubted || hopeless {
 		l.conclude(err)
 	}
 	s.endRound()
@@ -220,8 +255,11 @@ func (s *scan) dropFinished() {
 // scan would then overlook a primary. So a host that has accepted the connection gets a second one.
 func (s *scan) examine(host int, p *probe) {
 	err := s.ask(host, p)
-	if err != nil && s.list.config.Meaning(err).Kind == servererr.Outage && s.restart(p) {
-		err = s.ask(host, p)
+	if err != nil && s.list.config.Meaning(err).Kind == servererr.Outage {
+		restarted := s.restart(p)
+		if restarted {
+			err = s.ask(host, p)
+		}
 	}
 	if err != nil {
 		s.record(p, report{stage: failed, err: err})
@@ -233,6 +271,7 @@ func (s *scan) ask(host int, p *probe) error {
 	l := s.list
 	ctx, cancel := context.WithTimeout(l.ctx, limits.Silence)
 	defer cancel()
+
 	began := time.Now()
 	session, err := l.config.Open(ctx, host, func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := l.config.Dial(ctx, network, address)
@@ -246,8 +285,10 @@ func (s *scan) ask(host int, p *probe) error {
 		return err
 	}
 	defer session.Close()
+
 	r := report{stage: described, node: session.Node, took: time.Since(began)}
 	s.record(p, r)
+
 	select {
 	case wanted := <-p.test:
 		if !wanted {
@@ -256,6 +297,7 @@ func (s *scan) ask(host int, p *probe) error {
 	case <-l.ctx.Done():
 		return nil
 	}
+
 	ctx, cancel = context.WithTimeout(l.ctx, limits.Silence)
 	defer cancel()
 	test := session.Read
@@ -265,6 +307,7 @@ func (s *scan) ask(host int, p *probe) error {
 	if err := test(ctx); err != nil {
 		return err
 	}
+
 	r.stage = committed
 	s.record(p, r)
 	return nil
@@ -286,7 +329,8 @@ func (s *scan) restart(p *probe) bool {
 func (s *scan) heard(p *probe, reached stage) {
 	s.list.mu.Lock()
 	defer s.list.mu.Unlock()
-	p.stage, p.silence = max(p.stage, reached), 0
+	p.stage = max(p.stage, reached)
+	p.silence = 0
 }
 
 // record stores the result of a step, and wakes the scan.
