@@ -29,10 +29,11 @@ type Target interface {
 
 // Lock follows the renewals of one held lock.
 type Lock struct {
-	follower     *Follower
-	target       Target
-	renew, trust time.Duration
-	group        *group
+	follower *Follower
+	target   Target
+	renew    time.Duration
+	trust    time.Duration
+	group    *group
 
 	// Guarded by Follower.mu.
 	unconfirmed unconfirmedRenewals
@@ -57,6 +58,7 @@ type group struct {
 func (f *Follower) Follow(t Target, renew, trust time.Duration) *Lock {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	slot := bits.Len64(uint64(renew))
 	g := f.groups[slot]
 	if g == nil {
@@ -80,6 +82,7 @@ func (l *Lock) Renewed(sent clock.Instant, expires time.Time) {
 	if f.closed || l.stopped {
 		return
 	}
+
 	l.unconfirmed.add(renewal{sent, expires}, now, l.trust)
 	l.reported = false
 	l.group.behind[l] = struct{}{}
@@ -91,7 +94,8 @@ func (l *Lock) Renewed(sent clock.Instant, expires time.Time) {
 func (l *Lock) Stop() {
 	l.follower.mu.Lock()
 	defer l.follower.mu.Unlock()
-	l.unconfirmed, l.stopped = nil, true
+	l.unconfirmed = nil
+	l.stopped = true
 	delete(l.group.behind, l)
 	if len(l.group.behind) == 0 {
 		l.group.stop()
@@ -130,12 +134,14 @@ func (f *Follower) schedule(g *group, wait time.Duration) {
 	if g.cancel != nil {
 		return
 	}
+
 	now := time.Now()
 	wait = max(wait, g.ended.Add(minPause).Sub(now))
 	at := now.Add(wait)
 	if !g.next.IsZero() && !at.Before(g.next) {
 		return
 	}
+
 	g.next = at
 	if g.timer == nil {
 		g.timer = time.AfterFunc(wait, func() { f.fire(g) })
@@ -152,12 +158,14 @@ func (f *Follower) fire(g *group) {
 		f.mu.Unlock()
 		return
 	}
+
 	g.next = time.Time{}
 	list := f.urgent(g)
 	if len(list) == 0 {
 		f.mu.Unlock()
 		return
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	g.cancel = cancel
 	f.running.Add(1) // closed is not set yet, so Close will wait for this
@@ -171,8 +179,10 @@ func (f *Follower) fire(g *group) {
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	g.cancel, g.ended = nil, time.Now()
-	if pause := f.pause(g); !f.closed && len(g.behind) > 0 {
+	g.cancel = nil
+	g.ended = time.Now()
+	pause := f.pause(g)
+	if !f.closed && len(g.behind) > 0 {
 		f.schedule(g, pause)
 	}
 }
@@ -194,9 +204,17 @@ func (f *Follower) urgent(g *group) []candidate {
 			delete(g.behind, l)
 			continue
 		}
+
 		claim := l.target.Claim()
-		list = append(list, candidate{l, store.Lease{Name: claim.Name, Owner: claim.Owner, Expires: l.unconfirmed.newest().expires, Left: left}})
+		lease := store.Lease{
+			Name:    claim.Name,
+			Owner:   claim.Owner,
+			Expires: l.unconfirmed.newest().expires,
+			Left:    left,
+		}
+		list = append(list, candidate{l, lease})
 	}
+
 	slices.SortFunc(list, func(a, b candidate) int { return cmp.Compare(a.lease.Left, b.lease.Left) })
 	return list
 }
@@ -211,22 +229,27 @@ func (f *Follower) check(ctx context.Context, list []candidate) {
 	left := list[0].lock.target.Remaining()
 	shown, err := f.renewals.Confirm(ctx, max(left/3, limits.MinCall), leases)
 
-	confirmed, late := make([]renewal, len(list)), make([]time.Duration, len(list))
+	confirmed := make([]renewal, len(list))
+	late := make([]time.Duration, len(list))
 	now := f.clk.Now()
 	f.mu.Lock()
 	for i, s := range list {
 		l := s.lock
-		if confirmed[i] = l.unconfirmed.confirm(shown[i]); confirmed[i] != (renewal{}) {
+		confirmed[i] = l.unconfirmed.confirm(shown[i])
+		if confirmed[i] != (renewal{}) {
 			l.reported = false // the lock is no longer at risk
 		}
 		if len(l.unconfirmed) == 0 { // also if the lock was stopped
 			delete(l.group.behind, l)
 			continue
 		}
+
 		// Replicas are always a little behind. That counts as a failure only when the next renewal is due.
 		since := now.Since(l.unconfirmed[0].sent)
-		if (err != nil || since >= l.renew) && !l.reported {
-			l.reported, late[i] = true, since
+		atRisk := err != nil || since >= l.renew
+		if atRisk && !l.reported {
+			l.reported = true
+			late[i] = since
 		}
 	}
 	f.mu.Unlock()
@@ -246,7 +269,8 @@ func (f *Follower) check(ctx context.Context, list []candidate) {
 // pause returns the backoff before the next check. It is short enough that no lock's trust window ends before that
 // check. It is called with mu held.
 func (f *Follower) pause(g *group) time.Duration {
-	now, pause := f.clk.Now(), maxPause
+	now := f.clk.Now()
+	pause := maxPause
 	for l := range g.behind {
 		left := l.target.Remaining()
 		pause = min(pause, pauseAfter(now.Since(l.unconfirmed.newest().sent)), max(left/4, minPause))

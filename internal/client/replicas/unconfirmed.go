@@ -31,7 +31,11 @@ func (p *unconfirmedRenewals) add(n renewal, now clock.Instant, trust time.Durat
 	for at > 0 && list[at-1].sent.Boot() > n.sent.Boot() { // the response to n has arrived out of order
 		at--
 	}
-	if last := at - 1; at == len(list) && at > 1 && list[last].sent.Since(list[last-1].sent) < trust/maxUnconfirmed {
+
+	last := at - 1
+	isNewest := at == len(list)
+	crowded := at > 1 && list[last].sent.Since(list[last-1].sent) < trust/maxUnconfirmed
+	if isNewest && crowded {
 		list[last] = n
 	} else {
 		list = slices.Insert(list, at, n)

@@ -29,7 +29,8 @@ func HiddenBy(st store.Store) store.Store {
 		case store.Unwrapper:
 			st = s.Unwrap()
 		default:
-			hiding, st = st, embeddedStore(st)
+			hiding = st
+			st = embeddedStore(st)
 		}
 	}
 	return nil
@@ -43,7 +44,8 @@ func embeddedStore(wrapper store.Store) store.Store {
 		return nil
 	}
 	for _, field := range reflect.VisibleFields(v.Type()) {
-		if !field.Anonymous || field.Type.Kind() != reflect.Interface || !field.Type.Implements(reflect.TypeFor[store.Store]()) {
+		isStore := field.Type.Kind() == reflect.Interface && field.Type.Implements(reflect.TypeFor[store.Store]())
+		if !field.Anonymous || !isStore {
 			continue
 		}
 		if value, err := v.FieldByIndexErr(field.Index); err == nil && value.CanInterface() {
