@@ -20,10 +20,12 @@ func (l *Lease) confirm(ctx context.Context, t *ownership.Tracker, sent clock.In
 	if l.replicas == nil {
 		return nil
 	}
+
 	limit := replicas.MaxWait(l.trustWindow(), clock.DefaultRenew(l.claim.TTL))
 	if left > 0 {
 		limit = min(limit, left) // A later confirmation could not revive the lease.
 	}
+
 	row := store.Lease{Name: l.claim.Name, Owner: t.Claim().Owner, Expires: expires, Left: left}
 	return l.replicas.Await(ctx, replicas.Grant{Lease: row, Sent: sent, Limit: limit, Check: l.timeout()}, func(error) {})
 }
@@ -33,7 +35,9 @@ func (l *Lease) confirm(ctx context.Context, t *ownership.Tracker, sent clock.In
 func releaseUnconfirmed(ctx context.Context, t *ownership.Tracker, why error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limits.MinRelease)
 	defer cancel()
-	if _, err := t.TryRelease(ctx); err == nil || errors.Is(err, store.ErrLost) {
+
+	_, err := t.TryRelease(ctx)
+	if err == nil || errors.Is(err, store.ErrLost) {
 		return why
 	}
 	return &store.UnavailableError{Op: "acquire", Unclear: true, Err: fmt.Errorf(

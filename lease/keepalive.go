@@ -26,12 +26,18 @@ func (l *Lease) KeepAlive(ctx context.Context, renewer *heartbeat.Renewer) (*gua
 		return nil, err
 	}
 	defer l.end()
+
 	if l.Remaining() == 0 {
 		return nil, l.lossOr(l.notHeld())
 	}
+
 	l.mu.Lock()
-	t, row, sent := l.tracker, l.grant, clock.Stamp(l.clock, l.trust.Confirmed)
-	l.tracker, l.held, l.loss = l.newTracker(), false, nil // Now no Try method can delete the guard's row.
+	t := l.tracker
+	row := l.grant
+	sent := clock.Stamp(l.clock, l.trust.Confirmed)
+	l.tracker = l.newTracker() // Now no Try method can delete the guard's row.
+	l.held = false
+	l.loss = nil
 	l.mu.Unlock()
 
 	var control *guard.Control
@@ -43,6 +49,7 @@ func (l *Lease) KeepAlive(ctx context.Context, renewer *heartbeat.Renewer) (*gua
 			// must not delete anything, and the old row is left to expire.
 			return store.ErrLost
 		}
+
 		holder, err := t.TryRelease(ctx)
 		if errors.Is(err, store.ErrLost) {
 			return &guard.LostError{Reason: guard.ReasonFor(claim.Owner, store.Lease{Owner: holder}), Err: err}
@@ -52,6 +59,7 @@ func (l *Lease) KeepAlive(ctx context.Context, renewer *heartbeat.Renewer) (*gua
 	if l.fencer != nil {
 		grant.Fence = func(ctx context.Context, tx any) error { return l.fencer.Fence(ctx, tx, row) }
 	}
+
 	g, control := guard.New(ctx, grant)
 	link.Of(g).Shared().Client = &link.Client{Dialect: l.dialect}
 	stop := renewer.Add(heartbeat.Entry{Claim: claim, Sent: sent, Remaining: control.Remaining}, control.Report)
@@ -60,6 +68,7 @@ func (l *Lease) KeepAlive(ctx context.Context, renewer *heartbeat.Renewer) (*gua
 			stop()
 		}
 	})
+
 	l.guard = control
 	return g, nil
 }

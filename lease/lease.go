@@ -80,11 +80,16 @@ func newLease(clk *clock.Clock, st store.Store, name, owner string, ttl time.Dur
 	if part := ttl % time.Millisecond; part > 0 {
 		ttl += time.Millisecond - part
 	}
-	name, owner = strings.Clone(name), strings.Clone(owner) // Some web frameworks reuse the memory of their strings.
+
+	// Some web frameworks reuse the memory of their strings.
+	name = strings.Clone(name)
+	owner = strings.Clone(owner)
+
 	l := &Lease{clock: clk, claim: store.Claim{Name: name, Owner: owner, TTL: ttl}, turn: semaphore.NewWeighted(1)}
 	for _, opt := range opts {
 		opt(l)
 	}
+
 	err := l.claim.Validate()
 	if !l.exact {
 		valid := l.claim
@@ -97,6 +102,7 @@ func newLease(clk *clock.Clock, st store.Store, name, owner string, ttl time.Dur
 	if err != nil {
 		return nil, err
 	}
+
 	l.calls = call.New(st)
 	l.replicas = replicas.New(st, clk)
 	l.fencer, _ = store.As[store.Fencer](st)
@@ -111,6 +117,7 @@ func (l *Lease) newTracker() *ownership.Tracker {
 	if !l.exact {
 		claim.Owner = store.NewOwner(l.claim.Owner)
 	}
+
 	t := ownership.New(l.calls, l.clock, claim, l.timeout())
 	if !l.exact { // With an exact owner, a late grant's row looks the same as that of a later hold.
 		t.Late = func() { _ = t.CleanUp(context.Background(), l.timeout()) } // If this fails, the row expires.

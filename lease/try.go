@@ -26,24 +26,36 @@ func (l *Lease) tryAcquire(ctx context.Context) error {
 		return err
 	}
 	defer l.end()
+
 	l.mu.Lock()
-	t, held := l.tracker, l.held
+	t := l.tracker
+	held := l.held
 	l.mu.Unlock()
+
 	if held {
 		return l.renew(ctx, t)
 	}
 	if l.exact && l.guarded() { // The store would grant the guard's row again, because the owner ID is the same.
-		return &store.HeldError{Lease: store.Lease{Name: l.claim.Name, Owner: l.claim.Owner, Metadata: l.claim.Metadata, Left: l.guard.Remaining()}}
+		return &store.HeldError{Lease: store.Lease{
+			Name:     l.claim.Name,
+			Owner:    l.claim.Owner,
+			Metadata: l.claim.Metadata,
+			Left:     l.guard.Remaining(),
+		}}
 	}
+
 	if !t.Wanted() {
 		if t.Owes() && !l.exact { // The old row would block a new owner ID, whereas an exact owner can take it over.
-			if _, err := t.TryRelease(ctx); err != nil && !errors.Is(err, store.ErrLost) {
+			_, err := t.TryRelease(ctx)
+			if err != nil && !errors.Is(err, store.ErrLost) {
 				return err
 			}
 		}
+
 		t = l.newTracker()
 		l.mu.Lock()
-		l.tracker, l.loss = t, nil
+		l.tracker = t
+		l.loss = nil
 		l.mu.Unlock()
 	}
 	return l.acquire(ctx, t)
@@ -58,6 +70,7 @@ func (l *Lease) acquire(ctx context.Context, t *ownership.Tracker) error {
 	if a.Kind != ownership.Granted {
 		return a.Err
 	}
+
 	if err := l.confirm(ctx, t, a.Sent, a.Lease.Expires, 0); err != nil {
 		return releaseUnconfirmed(ctx, t, err)
 	}
@@ -66,10 +79,14 @@ func (l *Lease) acquire(ctx context.Context, t *ownership.Tracker) error {
 		return &store.UnavailableError{Op: "acquire", Unclear: true, Err: fmt.Errorf(
 			"the grant arrived %v after its trust window had ended", -left)} // The next TryAcquire extends the row.
 	}
+
 	t.Hold()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.held, l.trust, l.grant, l.expires = true, trust, a.Lease, a.Lease.Expires
+	l.held = true
+	l.trust = trust
+	l.grant = a.Lease
+	l.expires = a.Lease.Expires
 	return nil
 }
 
@@ -87,9 +104,12 @@ func (l *Lease) tryRenew(ctx context.Context) error {
 		return err
 	}
 	defer l.end()
+
 	l.mu.Lock()
-	t, held := l.tracker, l.held
+	t := l.tracker
+	held := l.held
 	l.mu.Unlock()
+
 	if !held {
 		return l.lossOr(l.notHeld())
 	}
@@ -102,6 +122,7 @@ func (l *Lease) renew(ctx context.Context, t *ownership.Tracker) error {
 	if left == 0 {
 		return l.lossOr(nil)
 	}
+
 	results, err := l.calls.Renew(ctx, l.timeout(), []store.Claim{t.Claim()}, func(results []store.Result, err error) {
 		// A response that arrives after the timeout still counts, except for a success that needs a confirmation.
 		if row, err := soleResult(results, err); err != nil || l.replicas == nil {
@@ -112,7 +133,9 @@ func (l *Lease) renew(ctx context.Context, t *ownership.Tracker) error {
 	if err == nil {
 		err = l.confirm(ctx, t, sent, row.Expires, left)
 	}
-	return l.lossOr(l.renewed(t, sent, row, err))
+
+	err = l.renewed(t, sent, row, err)
+	return l.lossOr(err)
 }
 
 // soleResult returns the outcome of a batch with one claim.
@@ -165,11 +188,13 @@ func (l *Lease) tryRelease(ctx context.Context) error {
 		return err
 	}
 	defer l.end()
+
 	l.noticeExpiry(l.clock.Now())
 	l.mu.Lock()
 	t := l.tracker
 	l.held = false // Remaining must return zero before the row can be deleted.
 	l.mu.Unlock()
+
 	if !t.Owes() {
 		return l.lossOr(l.notHeld())
 	}
@@ -182,7 +207,13 @@ func (l *Lease) tryRelease(ctx context.Context) error {
 
 // begin waits until no other Try method is running.
 func (l *Lease) begin(ctx context.Context, op string) error {
-	if l.turn.TryAcquire(1) || l.turn.Acquire(ctx, 1) == nil {
+	acquired := l.turn.TryAcquire(1) // Unlike Acquire, this succeeds even if ctx is canceled.
+	if acquired {
+		return nil
+	}
+
+	err := l.turn.Acquire(ctx, 1)
+	if err == nil {
 		return nil
 	}
 	return &store.UnavailableError{Op: op, Err: fmt.Errorf("while another call was running: %w", ctx.Err())}
