@@ -136,6 +136,30 @@ func TestStoreLeavesItsSystemAtOnceOnlyIfItsHostIsReadOnly(t *testing.T) {
 	require.NoError(t, acquire(t, s))
 }
 
+func TestSwitchoverBesideAnUnrelatedPrimary(t *testing.T) {
+	pace.Long(t)
+	t.Parallel()
+	unrelated := pgtest.Start(t)
+	require.NoError(t, unrelated.Reinstall())
+	ready(t, unrelated.DSN(), postgres.Config{})
+	require.NoError(t, unrelated.Stop())
+
+	first := pgtest.Start(t)
+	next := first.Standby(t, "next", "") // The store does not see this node, as if its promotion were slow.
+	s := ready(t, withHosts(first.Address(), unrelated.Address()), postgres.Config{})
+	postgres.AwaitScan(s)
+
+	require.NoError(t, first.Stop())
+	require.NoError(t, next.Promote())
+	require.NoError(t, first.StartAsStandby(t.Context(), next, "first", next.Address()))
+	require.NoError(t, unrelated.Up())
+	refuses(t, s, "this process has been using system .* follows it in")
+
+	require.NoError(t, unrelated.Stop())
+	require.NoError(t, first.Promote())
+	require.NoError(t, acquire(t, s))
+}
+
 func TestRefusedFunctionsDoNotHideASecondPrimary(t *testing.T) {
 	pace.Long(t)
 	t.Parallel()
