@@ -31,8 +31,9 @@ func (a *app) newBench() *cobra.Command {
 		Use:   "bench",
 		Short: "Measure the database, and recommend settings",
 		Long: `Measure the latency of each operation, the time to pass a lock to a waiter, and
-the throughput of a contended lock. Then recommend a TTL, a renewal interval, a
-margin and a connection limit, each with its reason and its worst case.
+the throughput of a contended lock. Then recommend a TTL, a renewal interval and
+a margin, each with its reason and its worst case. A connection limit is
+recommended only if the default is too low.
 
 bench uses temporary lock names, and removes them even if you interrupt it. It
 keeps the database busy, so avoid times when other work must not slow down.
@@ -107,6 +108,9 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 	}
 	if f.svg != "" && err == nil {
 		err = output(report.WriteSVG(f.svg))
+	}
+	if caveat := report.Caveat(); caveat != "" {
+		a.notices.Tell("%s", caveat)
 	}
 	a.adviseOnFailovers(ctx, st)
 	return cmp.Or(err, contradiction)

@@ -95,6 +95,7 @@ func TestBenchText(t *testing.T) {
 	require.Zero(t, code, stderr)
 	assert.Regexp(t, `(?s)acquire +\d.*a free lock.*\nTTL +\d.*\nleasehold run --ttl .*\nmutex.Config\{TTL: `, stdout)
 	assert.Contains(t, stderr, "measuring")
+	assert.Regexp(t, "(?s)too few samples.*hand-over", stderr)
 	assert.NotContains(t, stdout, "onnections", "an SQLite file has no pool")
 	assert.NotContains(t, stdout, "SetMaxOpenConns")
 

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strconv"
 	"time"
-
-	"github.com/aaravsoft/leasehold/store"
 )
 
 // reasons explains the settings, with the numbers that they come from.
@@ -43,8 +41,8 @@ func reasons(a Advice, m Measured, g Goals) []Reason {
 	}
 	return append(all, Reason{
 		"connections", strconv.Itoa(a.Connections),
-		fmt.Sprintf("%d locks per second, and renewals of %d locks, %d per call, with up to three attempts", g.Rate, g.Held, store.MaxBatch),
-		"if more locks are acquired at once, they wait and share a statement; renewals do not wait",
+		fmt.Sprintf("enough for %d locks per second and %d held locks; a store opens only those that it needs", g.Rate, g.Held),
+		"while the database stalls, each process can reach its limit",
 	})
 }
 

@@ -33,7 +33,7 @@ func ExampleRecommend() {
 	// TTL 43s
 	// Renew 14s
 	// Margin 4.3s
-	// connections 4
+	// connections 48
 }
 
 // TestEveryAdviceCanBeUsed tries thousands of stores and goals. If the goals contradict each other, those that the
@@ -94,8 +94,8 @@ func TestImpossibleGoals(t *testing.T) {
 }
 
 func TestConnectionsStopGrowingWithTheRate(t *testing.T) {
-	for rate, want := range map[int]int{10: 4, 100: 11, 1000: 15, 100_000: 15} {
-		advice, err := tune.Recommend(tune.Measured{Answer: 40 * time.Millisecond}, tune.Goals{Rate: rate})
+	for rate, want := range map[int]int{10: 61, 100: 68, 1000: 72, 100_000: 72} {
+		advice, err := tune.Recommend(tune.Measured{Answer: 40 * time.Millisecond}, tune.Goals{Rate: rate, Held: 10_000})
 		require.NoError(t, err)
 		require.Equal(t, want, advice.Connections, "%d locks a second", rate)
 	}

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/clock"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -55,7 +56,7 @@ type Goals struct {
 // Advice contains the settings that [Recommend] has chosen, and the reasons for them.
 type Advice struct {
 	Config      mutex.Config // sets TTL, Renew and Margin, and also ConfirmTimeout if Measured.Lag is set
-	Connections int          // the size of the connection pool, if the application passes its own to the store
+	Connections int          // a sufficient limit for the store's connections; never below the default of any store
 
 	Takeover time.Duration // a crashed holder blocks the others for at most this long
 
@@ -119,7 +120,11 @@ func Recommend(m Measured, g Goals) (Advice, error) {
 	// Each batch of renewals can need three connections, one for each attempt. A Lock and its Unlock each use a
 	// connection for one round trip, until there are so many that they are batched.
 	batches := (g.Held + store.MaxBatch - 1) / store.MaxBatch
-	a.Connections = 3*batches + int(min(max(1, math.Ceil(2*float64(g.Rate)*m.Answer.Seconds())), maxStatements))
+	needed := 3*batches + int(min(max(1, math.Ceil(2*float64(g.Rate)*m.Answer.Seconds())), maxStatements))
+
+	// A limit below the default saves nothing, because a store opens only the connections that it needs. It would take away
+	// those that replace a silent connection.
+	a.Connections = max(needed, limits.DefaultConns)
 	a.Reasons = reasons(a, m, g)
 	return a, nil
 }

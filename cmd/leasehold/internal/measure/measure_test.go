@@ -47,8 +47,28 @@ func TestBenchAbandonsNoCall(t *testing.T) {
 }
 
 func TestAdviceNamesThePoolOfTheDriver(t *testing.T) {
-	advice := tune.Advice{Connections: 6}
-	assert.Contains(t, Report{Store: "postgresql://db/app", Advice: advice}.toPaste(), "MaxConns = 6")
-	assert.Contains(t, Report{Store: "sqlserver://db", Advice: advice}.toPaste(), "SetMaxOpenConns(6)")
-	assert.Contains(t, Report{Store: "postgres://db", Advice: advice}.toPaste(), "storeConfig.MaxConns = 6")
+	advice := tune.Advice{Connections: 60}
+	assert.Contains(t, Report{Store: "postgresql://db/app", Advice: advice}.toPaste(), "poolConfig.MaxConns += 60")
+	assert.Contains(t, Report{Store: "sqlserver://db", Advice: advice}.toPaste(), "SetMaxOpenConns by 60")
+	assert.Contains(t, Report{Store: "postgres://db", Advice: advice}.toPaste(), "storeConfig.MaxConns = 60")
+}
+
+func TestAdviceKeepsTheDefaultConnectionLimit(t *testing.T) {
+	advice, err := tune.Recommend(tune.Measured{Answer: 20 * time.Millisecond}, tune.Goals{})
+	require.NoError(t, err)
+
+	text := Report{Measurement: &Measurement{}, Store: "postgres://db", Advice: advice}.Text(0)
+	assert.Regexp(t, `connections +default`, text)
+	assert.NotContains(t, text, "MaxConns")
+}
+
+func TestCaveatNamesOnlyFiguresWithFewSamples(t *testing.T) {
+	report := Report{Measurement: &Measurement{}}
+	for range enoughSamples {
+		report.add("renew", "", time.Millisecond)
+	}
+	assert.Empty(t, report.Caveat())
+
+	report.add("acquire", "", time.Second)
+	assert.Contains(t, report.Caveat(), ": acquire (1);")
 }

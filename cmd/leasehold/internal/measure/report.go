@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/internal/app/chart"
 	"github.com/aaravsoft/leasehold/internal/database/dsn"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/mutex/tune"
 )
 
@@ -37,6 +39,9 @@ func (r Report) Text(width int) string {
 	}
 	rows = nil
 	for _, reason := range r.Advice.Reasons {
+		if reason.Setting == "connections" && r.Advice.Connections <= limits.DefaultConns {
+			reason.Value = "default"
+		}
 		rows = append(rows, []string{reason.Setting, reason.Value, reason.Why}, []string{"", "", "worst case: " + reason.Worst})
 	}
 	return fmt.Sprintf("%s\nRecommended:\n\n%s\n%s\n", text, display.Fit(rows, width), r.toPaste())
@@ -59,17 +64,34 @@ func (r Report) toPaste() string {
 		text = "// Only for the library: with this TTL, leasehold run may miss these goals.\n" + text
 	}
 	n := r.Advice.Connections
-	if n == 0 {
+	if n <= limits.DefaultConns {
 		return text
 	}
 	text += fmt.Sprintf("\nstoreConfig.MaxConns = %d // in the Config that you pass to Open", n)
 	switch dsn.Of(r.Store) {
 	case dsn.Postgres:
-		text += fmt.Sprintf("\npoolConfig.MaxConns = %d // instead, if the store uses your pgxpool.Pool", n)
+		text += fmt.Sprintf("\npoolConfig.MaxConns += %d // instead, if the store uses your pgxpool.Pool", n)
 	case dsn.SQLServer:
-		text += fmt.Sprintf("\ndb.SetMaxOpenConns(%d) // instead, if the store uses your pool", n)
+		text += fmt.Sprintf("\n// If the store uses your pool, raise its SetMaxOpenConns by %d.", n)
 	}
 	return text
+}
+
+// enoughSamples is the least number of samples that is reported without a caveat.
+const enoughSamples = 20
+
+// Caveat names the figures that come from too few samples. It returns "" if there are none.
+func (r Report) Caveat() string {
+	var few []string
+	for _, s := range r.series {
+		if len(s.took) < enoughSamples {
+			few = append(few, fmt.Sprintf("%s (%d)", s.name, len(s.took)))
+		}
+	}
+	if len(few) == 0 {
+		return ""
+	}
+	return "these figures come from too few samples to rely on: " + strings.Join(few, ", ") + "; use a longer --duration"
 }
 
 func goDuration(d time.Duration) string {
