@@ -44,7 +44,7 @@ func TestPay(t *testing.T) {
 		"held":                         {func(_ *bank, kit *mutextest.Kit) { kit.Hold("account/42") }, []int{409}, 500},
 		"down":                         {func(_ *bank, kit *mutextest.Kit) { kit.Outage() }, []int{503}, 500},
 		"lost": {func(b *bank, kit *mutextest.Kit) {
-			b.approve = func(context.Context, int64) error {
+			b.verify = func(context.Context, int64) error {
 				kit.Lose("account/42")
 				return nil
 			}

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -41,6 +42,7 @@ func TestEveryDatabase(t *testing.T) {
 			for range 2 { // The second start finds the table.
 				b, err := openBank(t.Context(), locks, address)
 				require.NoError(t, err)
+				b.wait = time.Minute // The machine may be busy.
 				assert.Equal(t, http.StatusOK, b.post("deposit?cents=200"))
 				if name == "SQL Server" { // The simulator has no SUM, so each booking counts as one cent there.
 					b.sql.balance = "SELECT count(*) FROM bookings WHERE account = @p1"

@@ -81,17 +81,19 @@ func openBank(ctx context.Context, locks *mutex.Client, database string) (*bank,
 	if err != nil {
 		return nil, err
 	}
-	if err := locks.Do(ctx, "migrations", func(ctx context.Context) error {
+	// Without the option, a signal would free the lock while the server is still running the statement.
+	err = locks.Do(ctx, "migrations", func(ctx context.Context) error {
 		_, err := db.ExecContext(ctx, statements.create)
 		return err
-	}); err != nil {
+	}, mutex.WithoutCancel())
+	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	return &bank{db: db, sql: statements, approve: askFraudService}, nil
+	return &bank{db: db, sql: statements, wait: 2 * time.Second, verify: askFraudService}, nil
 }
 
 // askFraudService stands in for a call to another service. A transaction should not stay open during such a call, so it
-// is the lock that keeps the balance from changing in the meantime.
+// is the lock that keeps other payments out in the meantime.
 func askFraudService(ctx context.Context, _ int64) error {
 	select {
 	case <-time.After(100 * time.Millisecond):

@@ -12,7 +12,10 @@ import (
 // Batch sends invoices. Only one process at a time sends the invoices of a given customer.
 type Batch struct {
 	Locks *mutex.Client
-	Send  func(ctx context.Context, number int) error
+
+	// Send must be idempotent for each invoice, because a request that was canceled may still arrive, and the next Run
+	// sends that invoice again.
+	Send func(ctx context.Context, number int) error
 }
 
 // Run sends count invoices. If ctx is canceled or the lock is lost, it stops before the next invoice.

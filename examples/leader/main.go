@@ -70,7 +70,8 @@ func run(ctx context.Context, path string) error {
 	return group.Wait()
 }
 
-// lead does what only the leader may do, until its context is canceled.
+// lead does what only the leader may do, until its context is canceled. A request that it has already sent can still
+// arrive during the next term, so a real leader sends the token along, or writes in DoTx with mutex.WithJoin.
 func lead(ctx context.Context) error {
 	guard, _ := mutex.FromContext(ctx, "leader")
 	fmt.Printf("process %d leads, term %d\n", os.Getpid(), guard.Token())

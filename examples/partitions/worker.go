@@ -18,6 +18,9 @@ import (
 // Each worker announces itself by holding a lock with its own name, so listing those locks tells every worker how many
 // workers there are. A worker then runs one goroutine for each partition in its share, and each goroutine holds or
 // waits for any partition.
+//
+// A request that the work has already sent can arrive after its partition has moved. Real work therefore saves its
+// progress in DoTx with mutex.WithJoin, or is idempotent.
 type worker struct {
 	locks      *mutex.Client
 	store      store.Inspector
