@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
@@ -67,5 +68,6 @@ func TestNpgsqlStringIsExplained(t *testing.T) {
 	err = firstError(t, address)
 	assert.ErrorIs(t, err, store.ErrUnavailable)
 	assert.Regexp(t, "SQL Server.*Npgsql.*postgres://", err)
+	assert.ErrorAs(t, err, new(*servererr.AdviceError), "the CLI shows no other hints")
 	assert.NotRegexp(t, "Npgsql", firstError(t, AsURL(address)), "a URL says which server it means")
 }
