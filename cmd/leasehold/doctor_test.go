@@ -10,6 +10,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
+	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 )
 
@@ -46,5 +47,21 @@ func TestDoctorAndBenchAdviseOnAzure(t *testing.T) {
 		_, out, errs := s.tool(t, args...)
 		assert.Contains(t, out+errs, "a TTL of 90s")
 		assert.Contains(t, out+errs, "failover group")
+	}
+}
+
+// The test is not parallel, because the runtime counts the certificates of the whole process.
+func TestDoctorWarnsOfACertificateThatOnlyTheCLIAccepts(t *testing.T) {
+	for _, negative := range []bool{true, false} {
+		sim := simtest.Run(t, mssqlsim.Options{Wire: tds.Options{NegativeSerial: negative}})
+		dsn := func(parameters string) string {
+			return sim.Wire.DSN(mssqlsim.User, mssqlsim.Password, "database="+sim.Node.Database()+parameters)
+		}
+		site{dsn: dsn("&encrypt=disable")}.withTable(t)
+
+		code, out, errs := site{dsn: dsn("")}.tool(t, "doctor", "--read-only") // only the login is encrypted
+
+		assert.Zero(t, code, out+errs)
+		assert.Equal(t, negative, strings.Contains(out, "x509negativeserial=1"), out)
 	}
 }

@@ -22,6 +22,12 @@ const BouncerSessions = 4
 // with the test. If PgBouncer is not installed or cannot start, the test is skipped.
 func (s *Server) Bouncer(t testing.TB) string {
 	t.Helper()
+	return s.BouncerInMode(t, "transaction")
+}
+
+// BouncerInMode is like [Server.Bouncer], with the given pool_mode.
+func (s *Server) BouncerInMode(t testing.TB, mode string) string {
+	t.Helper()
 	program, err := exec.LookPath("pgbouncer")
 	if err != nil {
 		program, err = exec.LookPath("/usr/sbin/pgbouncer") // On Debian, only root has that directory in its PATH.
@@ -39,9 +45,9 @@ listen_addr = 127.0.0.1
 listen_port = %d
 unix_socket_dir =
 auth_type = any
-pool_mode = transaction
+pool_mode = %s
 default_pool_size = %d
-`, s.port, port, BouncerSessions), 0o644))
+`, s.port, port, mode, BouncerSessions), 0o644))
 	cmd, err := command(program, config)
 	require.NoError(t, err)
 

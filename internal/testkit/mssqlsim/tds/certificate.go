@@ -1,6 +1,7 @@
 package tds
 
 import (
+	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -40,6 +41,13 @@ func newCertificate() (authorityPEM []byte, server tls.Certificate) {
 	leafDER := sign(leaf, authority, leafKey, authorityKey)
 	authorityPEM = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: authorityDER})
 	return authorityPEM, tls.Certificate{Certificate: [][]byte{leafDER}, PrivateKey: leafKey}
+}
+
+// negateSerial sets the sign bit of a certificate's serial number, which package x509 refuses to do.
+func negateSerial(der []byte) {
+	header := []byte{0xa0, 3, 2, 1, 2, 2, 1} // version 3, followed by an integer of one byte
+	_, serial, _ := bytes.Cut(der, header)
+	serial[0] |= 0x80
 }
 
 func newKey() *ecdsa.PrivateKey {

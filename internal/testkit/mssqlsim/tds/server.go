@@ -30,6 +30,10 @@ const (
 type Options struct {
 	Encryption Encryption
 
+	// NegativeSerial gives the certificate a negative serial number, as older versions of SQL Server often do. A client
+	// must then trust the certificate without checking it.
+	NegativeSerial bool
+
 	// Network, if any, is where the server listens instead of on a real port: for tests in fake time.
 	Network *memnet.Network
 }
@@ -59,6 +63,9 @@ type Server struct {
 func New(handler Handler, options Options) *Server {
 	s := &Server{handler: handler, options: options, conns: map[ConnID]*conn{}}
 	authority, certificate := newCertificate()
+	if options.NegativeSerial {
+		negateSerial(certificate.Certificate[0])
+	}
 	s.authority = authority
 	s.tls = &tls.Config{
 		Certificates:           []tls.Certificate{certificate},

@@ -1,0 +1,154 @@
+package doctor_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
+	"github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/doctor"
+	"github.com/aaravsoft/leasehold/store/memory"
+)
+
+const roundTrip = 20 * time.Millisecond
+
+// distant is a store that applies a write at once, and loses the response if the caller leaves before it arrives.
+type distant struct{ flawed }
+
+func respond(ctx context.Context, l store.Lease, err error) (store.Lease, error) {
+	if !backoff.Sleep(ctx, roundTrip) {
+		return store.Lease{}, &store.UnavailableError{Unclear: true, Err: ctx.Err()}
+	}
+	return l, err
+}
+
+func (d distant) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
+	l, err := d.Store.Acquire(ctx, c)
+	return respond(ctx, l, err)
+}
+
+func (d distant) Finish(ctx context.Context, c store.Claim, hold time.Duration) (store.Lease, error) {
+	l, err := d.Store.Finish(ctx, c, hold)
+	return respond(ctx, l, err)
+}
+
+func (d distant) Break(ctx context.Context, name, owner string) (store.Lease, error) {
+	l, err := d.Store.Break(ctx, name, owner)
+	return respond(ctx, l, err)
+}
+
+func targetOf(st doctor.Store) doctor.Target {
+	return doctor.Target{
+		Store: st,
+		InTx:  func(_ context.Context, f func(any) error) error { return f(nil) },
+	}
+}
+
+// The deadlines grow in such small steps that each write of the trial is interrupted once.
+func TestTrialLeavesMostOfAnyDeadlineAndNoRow(t *testing.T) {
+	finished := false
+	for limit := 3 * roundTrip; !finished && !t.Failed(); limit += 2 * roundTrip {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			target := targetOf(distant{flawed{Store: memory.New()}})
+			target.Summary = func() store.Finding { return store.Finding{Check: "summary"} }
+			target.Began = time.Now()
+			time.Sleep(limit / 8) // the checks that only read
+
+			found := target.Run(ctx)
+
+			assert.Less(t, time.Since(target.Began), limit/2)
+			for _, f := range found {
+				assert.False(t, f.Problem, "%v: %+v", limit, f)
+			}
+			for row, err := range target.Store.List(t.Context(), "") {
+				assert.Fail(t, "a row is left", "%v: %+v, %v", limit, row, err)
+			}
+
+			last := found[len(found)-1]
+			finished = last.Check == "summary"
+			if finished {
+				assert.Equal(t, "break", found[len(found)-2].Check)
+			} else {
+				assert.Contains(t, last.Found, "locks are not proven")
+			}
+		})
+	}
+}
+
+func TestTrialDoesNotBeginNearTheDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), roundTrip/2)
+		defer cancel()
+		target := targetOf(distant{flawed{Store: memory.New()}})
+		target.Began = time.Now().Add(-time.Second)
+
+		found := target.Run(ctx)
+
+		require.Len(t, found, 1)
+		assert.False(t, found[0].Problem)
+		assert.Contains(t, found[0].Found, "locks are not proven")
+	})
+}
+
+// replicated is a store whose replica shows a lease after a lag, and until then behaves as behind says.
+type replicated struct {
+	flawed
+	lag    time.Duration
+	behind func(context.Context) error
+}
+
+func (replicated) Replicas() int { return 1 }
+
+func (r replicated) Confirm(ctx context.Context, leases []store.Lease) ([]time.Time, error) {
+	row, _ := r.Get(ctx, leases[0].Name)
+	if time.Since(row.Renewed) < r.lag {
+		return []time.Time{{}}, r.behind(ctx)
+	}
+	return []time.Time{leases[0].Expires}, nil
+}
+
+func TestTrialWaitsForReplicasAsLongAsAClient(t *testing.T) {
+	lags := func(context.Context) error { return nil }
+	fails := func(context.Context) error { return &store.UnavailableError{Err: errors.New("connection reset")} }
+	hangs := func(ctx context.Context) error {
+		<-ctx.Done()
+		return &store.UnavailableError{Err: ctx.Err()}
+	}
+
+	for name, c := range map[string]struct {
+		lag    time.Duration
+		behind func(context.Context) error
+		found  string
+	}{
+		"just in time":       {14 * time.Second, lags, "in time"},
+		"just too late":      {16 * time.Second, lags, "does not show it"},
+		"fails for a moment": {time.Second, fails, "in time"},
+		"fails for good":     {time.Hour, fails, "connection reset"},
+		"hangs once":         {time.Second, hangs, "in time"},
+		"hangs for good":     {time.Hour, hangs, "not confirmed"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			st := replicated{flawed{Store: memory.New()}, c.lag, c.behind}
+			f := targetOf(st).Run(t.Context())[1]
+			assert.Contains(t, f.Found, c.found, name)
+
+			locks, err := mutex.New(st, mutex.Config{})
+			require.NoError(t, err)
+			defer locks.Close(t.Context())
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+
+			err = locks.Do(ctx, "job", func(context.Context) error { return nil })
+			assert.Equal(t, err != nil, f.Problem, "%s: %v", name, err)
+		})
+	}
+}
