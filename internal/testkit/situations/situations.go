@@ -203,7 +203,11 @@ func (b Block) isNamed(t *testing.T, site Site) {
 	ctx, st, first := t.Context(), site.Open(), site.Open()
 	held := grant(t, first, claim("held"))
 	grant(t, first, claim("job"))
-	require.NoError(t, first.Close()) // otherwise its sweep could delete the expired row
+
+	// A sweep would delete the expired row. Close alone does not prevent that, because a busy server may still execute
+	// a statement that the client has abandoned.
+	site.Settle(first)
+	require.NoError(t, first.Close())
 	site.Backdate("job", 2*time.Hour)
 	innocent := site.Bystander()
 	require.NoError(t, st.CheckBlocked(ctx, "job"))
