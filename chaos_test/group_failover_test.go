@@ -21,7 +21,7 @@ func failoverProfile() profile {
 func TestFailoverAndReplicaLag(t *testing.T) {
 	total := newSummary(
 		"a lock was broken by an operator",            // no operator in these runs
-		"a guard was lost: another owner had the row", // all nodes have the row until trust ends
+		"a guard was lost: another owner had the row", // the trust window usually ends first
 		check.Kept, check.Passed,
 	)
 	for seed := range seedsUntil(t, seedCount(), total.allTested) {

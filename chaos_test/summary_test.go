@@ -17,7 +17,7 @@ import (
 
 // summary adds up what has happened in the runs of one test.
 type summary struct {
-	impossible []string // the rare events that cannot occur in this test
+	optional []string // the rare events that this test does not require
 
 	runs           int
 	grants         int
@@ -27,8 +27,8 @@ type summary struct {
 	events         map[string]int // how often each rare event has occurred
 }
 
-func newSummary(impossible ...string) *summary {
-	return &summary{impossible: impossible, faults: map[string]int{}, events: map[string]int{}}
+func newSummary(optional ...string) *summary {
+	return &summary{optional: optional, faults: map[string]int{}, events: map[string]int{}}
 }
 
 // add counts a finished run, with its rare events.
@@ -54,10 +54,10 @@ func (s *summary) add(h history.History, topo topology, events ...map[string]int
 	}
 }
 
-// untested returns the possible faults and rare events that have not occurred.
+// untested returns the faults and the required events that have not occurred.
 func (s *summary) untested() []string {
 	return slices.DeleteFunc(check.Missing(s.faults, s.events), func(name string) bool {
-		return slices.Contains(s.impossible, name)
+		return slices.Contains(s.optional, name)
 	})
 }
 
