@@ -86,7 +86,17 @@ func TestDoTxSkipsDeadIdleConnections(t *testing.T) {
 			require.NoError(t, locks.RWLock("catalog", 2).Write(t.Context(), func(ctx context.Context) error {
 				return locks.DoTx(ctx, deadPool(t, driver, address, dsn), "catalog", work, mutex.WithJoin())
 			}))
-			require.Equal(t, 3, calls)
+
+			// Here the driver can still send its request, so it does not return ErrBadConn.
+			network, proxied := behindProxy(t, address, dsn)
+			db, err := sql.Open(driver, proxied)
+			require.NoError(t, err)
+			defer db.Close()
+			require.NoError(t, db.PingContext(t.Context()))
+			network.LoseResponse()
+			require.NoError(t, locks.DoTx(t.Context(), db, "invoice", work))
+
+			require.Equal(t, 4, calls)
 		})
 	}
 }
