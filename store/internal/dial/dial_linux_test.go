@@ -4,9 +4,12 @@ import (
 	"net"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 )
 
 func TestDialer(t *testing.T) {
@@ -31,4 +34,44 @@ func TestDialer(t *testing.T) {
 			}))
 		})
 	}
+}
+
+func TestKeepalivesTellAVanishedServerFromASlowOne(t *testing.T) {
+	pace.Once(t)
+	config := net.ListenConfig{KeepAlive: -1}
+	config.SetMultipathTCP(false) // such a socket takes no filter
+	listener, err := config.Listen(t.Context(), "tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer listener.Close()
+	connect := func() (client, server net.Conn) {
+		client, err := Dialer().DialContext(t.Context(), "tcp", listener.Addr().String())
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = client.Close() })
+		server, err = listener.Accept()
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = server.Close() })
+		return client, server
+	}
+	toSlow, slow := connect()
+	toVanished, vanished := connect()
+	dropPackets(t, vanished)
+
+	require.NoError(t, toVanished.SetReadDeadline(time.Now().Add(14*time.Second))) // before Go's default keepalive
+	_, err = toVanished.Read(make([]byte, 1))
+	require.ErrorIs(t, err, unix.ETIMEDOUT)
+
+	_, err = slow.Write([]byte{1})
+	require.NoError(t, err)
+	_, err = toSlow.Read(make([]byte, 1))
+	require.NoError(t, err)
+}
+
+// dropPackets makes the kernel ignore everything that arrives for one socket.
+func dropPackets(t *testing.T, conn net.Conn) {
+	raw, err := conn.(*net.TCPConn).SyscallConn()
+	require.NoError(t, err)
+	acceptNothing := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
+	require.NoError(t, raw.Control(func(fd uintptr) {
+		require.NoError(t, unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, acceptNothing))
+	}))
 }
