@@ -15,6 +15,9 @@ const (
 	// Briefly is how long a batched statement may keep other calls waiting. That is enough for another session to commit,
 	// and for a fast server to respond.
 	Briefly = 50 * time.Millisecond
+
+	// loginPause is how long a queue waits after a statement that could not connect.
+	loginPause = 2 * Briefly
 )
 
 // IsPoll reports whether a claim has already waited for its name. Polls have a queue of their own, because those for many

@@ -45,6 +45,7 @@ type Queue[R, A any] struct {
 	senders []*entry[R, A] // in order of their start
 	latest  time.Duration  // how long the latest successful statement took
 	carried int            // how many requests that statement carried
+	resume  time.Time      // no statement starts before then; zero unless BackOff was called
 	timer   *time.Timer    // runs only while requests are waiting
 }
 
@@ -127,6 +128,16 @@ func (q *Queue[R, A]) Start(c Call, request R, done func(A, error)) {
 	})
 }
 
+// BackOff is called by Send if it could not connect. It gives Send's error to the waiting requests too, and delays the
+// next statement. Otherwise each request would try a login of its own, and the releases of a thousand locks, which no
+// circuit breaker stops, would flood a server that is trying to start.
+func (q *Queue[R, A]) BackOff(take func() []R) {
+	q.mu.Lock()
+	q.resume = time.Now().Add(loginPause)
+	q.mu.Unlock()
+	take()
+}
+
 // Len returns the number of requests that are waiting or have become senders. Tests use it to tell when callers have queued.
 func (q *Queue[R, A]) Len() int {
 	q.mu.Lock()
@@ -165,6 +176,10 @@ func (q *Queue[R, A]) remove(e *entry[R, A]) {
 // It is called with mu held.
 func (q *Queue[R, A]) admit(arrived *entry[R, A]) {
 	for q.waiting.Len() > 0 {
+		if !q.resume.IsZero() && time.Now().Before(q.resume) {
+			q.admitAfter(time.Until(q.resume))
+			return
+		}
 		if !q.hasRoom() {
 			if q.Overdue == 0 {
 				return
