@@ -55,7 +55,7 @@ func AwaitScan(s *Store) {
 
 // CheckIdle pings the idle connections as the liveness check does, and returns their number.
 func CheckIdle(s *Store) int {
-	pings, _ := s.pool.takeIdle()
+	pings, _ := s.pool.takeIdle(time.Now())
 	for _, ping := range pings {
 		ping(s.pool.life)
 	}

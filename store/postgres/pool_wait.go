@@ -19,7 +19,7 @@ type waiters[Conn any] struct {
 	login   func() (Conn, error) // may return an idle connection; must return when the pool is closed
 	release func(Conn)           // makes a connection idle
 
-	renewals, releases, others waitList[Conn]
+	renewals, releases, reads, others waitList[Conn]
 
 	mu      sync.Mutex
 	closed  bool
@@ -39,6 +39,7 @@ func newWaiters[Conn any](login func() (Conn, error), release func(Conn)) *waite
 		// Renewals are few, and must not wait behind logins that hang.
 		renewals: waitList[Conn]{semaphore.NewWeighted(poolSize), make(chan func(Conn))},
 		releases: waitList[Conn]{one, make(chan func(Conn))},
+		reads:    waitList[Conn]{one, make(chan func(Conn))},
 		others:   waitList[Conn]{one, make(chan func(Conn))},
 	}
 }
@@ -90,7 +91,7 @@ func (w *waiters[Conn]) wait(ctx context.Context, list waitList[Conn]) (Conn, er
 
 // give hands a connection to a waiting call, or makes it idle. Renewals come first, then releases.
 func (w *waiters[Conn]) give(conn Conn) {
-	for _, calls := range []chan func(Conn){w.renewals.calls, w.releases.calls, w.others.calls} {
+	for _, calls := range []chan func(Conn){w.renewals.calls, w.releases.calls} {
 		select {
 		case hand := <-calls:
 			hand(conn)
@@ -98,7 +99,14 @@ func (w *waiters[Conn]) give(conn Conn) {
 		default:
 		}
 	}
-	w.release(conn)
+	select { // it chooses at random, so a long queue of reads does not starve acquisitions
+	case hand := <-w.others.calls:
+		hand(conn)
+	case hand := <-w.reads.calls:
+		hand(conn)
+	default:
+		w.release(conn)
+	}
 }
 
 // start runs f on a goroutine that close waits for. It returns false after close.

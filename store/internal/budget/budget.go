@@ -24,14 +24,17 @@ const (
 type Call struct {
 	Priority Priority
 
-	// Read marks an ordinary call that is a read or an operator's command. It has the same priority as an acquisition, so
-	// that neither starves the other.
+	// Read marks an ordinary call that is a read or an operator's command. Reads and acquisitions take turns, so that
+	// neither starves the other. See [Enqueue].
 	Read bool
 
 	// WaitsForRow marks a statement for a row that another session has locked. It hangs although the server is not slow.
 	// The store must limit the number of such calls.
 	WaitsForRow bool
 }
+
+// MinOrdinary is the smallest [Config.Ordinary] with which acquisitions get past a dead connection.
+const MinOrdinary = 2
 
 // Config connects a [Budget] to a pool.
 type Config struct {
@@ -50,13 +53,13 @@ type Config struct {
 
 // Budget admits the calls of one pool. It is safe for concurrent use.
 type Budget struct {
-	config                Config
-	notRenewals, ordinary *semaphore.Weighted
-	reviews               sync.WaitGroup
+	config  Config
+	shares  [3]*semaphore.Weighted // of reads, of all ordinary calls, and of all calls except renewals
+	reviews sync.WaitGroup
 
 	mu        sync.Mutex
 	usage     usage
-	waiting   []*Turn     // by priority, and then in order of arrival
+	waiting   []*Turn     // in the order of Enqueue
 	admitter  *time.Timer // calls admit
 	reviewer  *time.Timer // calls review
 	reviewing bool        // reviewer is running; an idle store has no timer
@@ -82,7 +85,10 @@ func (t *Turn) Waited() time.Duration { return t.started.Sub(t.arrived) }
 // New returns a Budget of one connection.
 func New(cfg Config) *Budget {
 	b := &Budget{config: cfg, usage: usage{size: 1}}
-	b.notRenewals, b.ordinary = semaphore.NewWeighted(int64(max(1, cfg.NotRenewals))), semaphore.NewWeighted(int64(max(1, cfg.Ordinary)))
+	reads := cfg.Ordinary - 1 // however many reads there are, they leave room for an acquisition
+	for i, size := range []int{reads, cfg.Ordinary, cfg.NotRenewals} {
+		b.shares[i] = semaphore.NewWeighted(int64(max(1, size)))
+	}
 	b.admitter = time.AfterFunc(time.Hour, func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -97,7 +103,7 @@ func New(cfg Config) *Budget {
 // Enter waits until a call may take a connection. It fails only if ctx is canceled. Otherwise the caller must call
 // [Budget.Leave] after it has returned the connection to the pool.
 func (b *Budget) Enter(ctx context.Context, c Call) (*Turn, error) {
-	if !b.takeShare(ctx, c.Priority) {
+	if !takeShares(ctx, b.sharesOf(c)) {
 		return nil, Crowded(ctx)
 	}
 	t := &Turn{Call: c, arrived: time.Now(), longestWait: LongStall}
@@ -105,7 +111,7 @@ func (b *Budget) Enter(ctx context.Context, c Call) (*Turn, error) {
 		t.longestWait = min(LongStall, deadline.Sub(t.arrived)/2)
 	}
 	if !b.wait(t, ctx.Done()) {
-		b.returnShare(c.Priority)
+		returnShares(b.sharesOf(c))
 		return nil, Crowded(ctx)
 	}
 	if t.why != fits {
@@ -121,35 +127,59 @@ func Crowded(ctx context.Context) error {
 
 // Leave ends a turn. claims is the number of claims that the statement has carried, if any, and err is its error.
 func (b *Budget) Leave(t *Turn, claims int, err error) {
-	served := 0
-	if err == nil {
-		served = max(1, claims)
-	}
-	defer b.returnShare(t.Priority)
+	defer returnShares(b.sharesOf(t.Call))
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.usage.end(t, served, len(b.waiting), time.Now())
+	b.usage.end(t, claims, err, len(b.waiting), time.Now())
 	b.admit()
 }
 
-func (b *Budget) takeShare(ctx context.Context, p Priority) bool {
-	if p == Ordinary && b.ordinary.Acquire(ctx, 1) != nil {
-		return false
+// sharesOf returns the limits that apply to a call, with the narrowest first.
+func (b *Budget) sharesOf(c Call) []*semaphore.Weighted {
+	switch {
+	case c.Read:
+		return b.shares[:]
+	case c.Priority == Ordinary:
+		return b.shares[1:]
+	case c.Priority == Releasing:
+		return b.shares[2:]
 	}
-	taken := p == Renewing || b.notRenewals.Acquire(ctx, 1) == nil
-	if !taken && p == Ordinary {
-		b.ordinary.Release(1)
-	}
-	return taken
+	return nil
 }
 
-func (b *Budget) returnShare(p Priority) {
-	if p != Renewing {
-		b.notRenewals.Release(1)
+func takeShares(ctx context.Context, shares []*semaphore.Weighted) bool {
+	for i, share := range shares {
+		err := share.Acquire(ctx, 1)
+		if err != nil {
+			returnShares(shares[:i])
+			return false
+		}
 	}
-	if p == Ordinary {
-		b.ordinary.Release(1)
+	return true
+}
+
+func returnShares(shares []*semaphore.Weighted) {
+	for _, share := range slices.Backward(shares) {
+		share.Release(1)
 	}
+}
+
+// Enqueue adds w to a queue for connections, by priority and then in order of arrival.
+//
+// The exception is that an acquisition overtakes all reads but the first. Reads are not batched, so their queue can
+// grow as long as their deadline, and every acquisition behind it would time out.
+func Enqueue[W any](queue []W, w W, callOf func(W) Call) []W {
+	c := callOf(w)
+	firstRead := slices.IndexFunc(queue, func(w W) bool { return callOf(w).Read })
+	at := len(queue)
+	for ; at > 0; at-- {
+		ahead := callOf(queue[at-1])
+		overtakesRead := !c.Read && ahead.Read && at-1 != firstRead
+		if ahead.Priority >= c.Priority && !overtakesRead {
+			break
+		}
+	}
+	return slices.Insert(queue, at, w)
 }
 
 // wait reports whether the turn has started before canceled was closed.
@@ -158,11 +188,7 @@ func (b *Budget) wait(t *Turn, canceled <-chan struct{}) bool {
 	defer b.mu.Unlock()
 	b.scheduleReview()
 	t.admitted = make(chan struct{})
-	at := len(b.waiting)
-	for at > 0 && b.waiting[at-1].Priority < t.Priority {
-		at--
-	}
-	b.waiting = slices.Insert(b.waiting, at, t)
+	b.waiting = Enqueue(b.waiting, t, func(t *Turn) Call { return t.Call })
 	b.admit()
 
 	b.mu.Unlock()

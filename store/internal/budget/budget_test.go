@@ -215,3 +215,47 @@ func TestCallsBehindHangingCalls(t *testing.T) {
 		assert.Equal(t, time.Second, p.do(t.Context(), statement{}))
 	})
 }
+
+func TestCallsThatSucceedInACommitStallEarnNoConnection(t *testing.T) {
+	for name, s := range map[string]statement{
+		"read":    {Call: Call{Read: true}},
+		"cleanup": {Call: Call{Priority: Releasing}, claims: 1},
+		"sweep":   {},
+	} {
+		bubble(t, name, func(t *testing.T, p *pool) {
+			p.hang(1, Call{})
+			p.do(t.Context(), s)
+			p.hang(5, Call{})
+			time.Sleep(time.Minute)
+			assert.Equal(t, 2, p.read(&p.logins))
+		})
+	}
+	bubble(t, "many reads", func(t *testing.T, p *pool) {
+		p.hang(6, Call{})
+		p.quiet(time.Minute, statement{Call: Call{Read: true}})
+		assert.Equal(t, 3, p.read(&p.logins))
+	})
+	bubble(t, "releases that wait for the rows of hanging commits", func(t *testing.T, p *pool) {
+		p.hang(2, Call{})
+		p.hang(5, Call{Priority: Releasing, WaitsForRow: true})
+		time.Sleep(time.Minute)
+		assert.Equal(t, 3, p.read(&p.logins))
+	})
+}
+
+func TestReadsAndAcquisitionsTakeTurns(t *testing.T) {
+	read := statement{Call: Call{Read: true}, takes: time.Millisecond}
+	acquisition := statement{claims: 1, takes: time.Millisecond}
+	bubble(t, "an acquisition waits for the running read and one more", func(t *testing.T, p *pool) {
+		for range 100 {
+			p.start(read)
+		}
+		assert.Equal(t, 2*time.Millisecond, p.do(t.Context(), acquisition))
+	})
+	bubble(t, "an acquisition gets past reads that hang", func(t *testing.T, p *pool) {
+		p.hang(30, read.Call)
+		for range 20 {
+			assert.Equal(t, Patience, p.do(t.Context(), acquisition))
+		}
+	})
+}

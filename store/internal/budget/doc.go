@@ -10,10 +10,10 @@
 //   - The process is busy: the server keeps responding, and many requests have to wait for each other.
 //   - The running calls are overdue. Their connections may be dead, so one more call, the probe, tries another
 //     connection. If the probe hangs too, the server is slow, and further connections would not help. The price is
-//     that acquisitions behind two dead connections in a row wait until one of those times out.
+//     that acquisitions behind two dead connections in a row wait until one of those fails.
 //
 // Held locks come first. Renewals are served before releases, and releases before other calls. When all connections hang,
-// renewals may exceed the budget, and so may one release and one read.
+// renewals may exceed the budget, and so may one call of each other kind: a release, an acquisition and a read.
 //
 // Every few seconds the budget shrinks to the connections that were really needed, and the pool closes the others.
 //

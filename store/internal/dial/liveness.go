@@ -24,6 +24,9 @@ const (
 	// four times the latency.
 	minOverdue = 100 * time.Millisecond
 
+	// minGrace is the shortest result of [Monitor.Grace].
+	minGrace = 5 * minOverdue
+
 	// interval is the minimum time between two checks. It bounds the pings when many calls wait for locked rows.
 	interval = time.Second
 
@@ -43,13 +46,14 @@ type Ping func(context.Context)
 //
 // A ping before each use would instead add a round trip to most locks of a quiet service.
 type Monitor struct {
-	takeIdle func() (pings []Ping, full bool)
+	takeIdle func(since time.Time) (pings []Ping, full bool)
 	life     context.Context
 	pings    sync.WaitGroup
 	taking   chan struct{} // full while a check takes the idle connections
 
 	mu      sync.Mutex
 	overdue time.Duration // how long a call may take
+	latest  time.Time     // when the latest call began
 	checked time.Time     // when the latest check began
 	purged  time.Time
 	stopped bool
@@ -57,9 +61,11 @@ type Monitor struct {
 
 // NewMonitor returns a Monitor whose pings end when life is canceled.
 //
-// takeIdle takes all idle connections out of the pool, and returns a Ping for each of them. It also reports whether the
-// pool has reached its maximum size.
-func NewMonitor(life context.Context, takeIdle func() (pings []Ping, full bool)) *Monitor {
+// takeIdle takes the idle connections out of the pool, and returns a Ping for each of them. It also reports whether the
+// pool has reached its maximum size. It should leave the connections that have responded after since, which is when the
+// latest call began. They have outlived whatever has hit the overdue calls, and while they were away for a ping, the
+// next call would open one more connection to a server that is already slow.
+func NewMonitor(life context.Context, takeIdle func(since time.Time) (pings []Ping, full bool)) *Monitor {
 	return &Monitor{life: life, takeIdle: takeIdle, taking: make(chan struct{}, 1), overdue: minOverdue}
 }
 
@@ -68,6 +74,7 @@ func (m *Monitor) Watch() (done func()) {
 	began := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.latest = began
 	timer := time.AfterFunc(max(m.overdue, interval-began.Sub(m.checked)), func() { m.Check(began) })
 	return func() {
 		timer.Stop()
@@ -78,18 +85,29 @@ func (m *Monitor) Watch() (done func()) {
 	}
 }
 
+// Grace returns how long a statement should run before its caller may cancel it.
+//
+// Cancellation usually closes the connection. In a backlog, each read is sent just before its deadline, so without a
+// grace period the pool would do nothing but replace connections, and would never catch up.
+func (m *Monitor) Grace() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return min(max(m.overdue, minGrace), SlowLogin)
+}
+
 // Check pings the idle connections, unless that has already been done since an overdue call began. It waits briefly for the
 // first ping, so that the caller can use a live connection instead of opening another one.
 func (m *Monitor) Check(began time.Time) {
 	// The timer of Watch and the budget's probe often get here together. The second of them must wait until the first has
 	// taken the idle connections, or the probe could get a dead one.
 	m.taking <- struct{}{}
-	if !m.beginCheck(began) {
+	latest, due := m.beginCheck(began)
+	if !due {
 		<-m.taking
 		return
 	}
 	defer m.pings.Done()
-	pings, full := m.takeIdle()
+	pings, full := m.takeIdle(latest)
 	<-m.taking
 	if len(pings) == 0 {
 		return
@@ -111,16 +129,17 @@ func (m *Monitor) Check(began time.Time) {
 	<-first.Done()
 }
 
-// beginCheck reports whether a check is due for a call that began at the given time. If so, it adds the check to m.pings.
-func (m *Monitor) beginCheck(began time.Time) bool {
+// beginCheck reports whether a check is due for a call that began at the given time. If so, it adds the check to m.pings,
+// and returns when the latest call began.
+func (m *Monitor) beginCheck(began time.Time) (latest time.Time, due bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.stopped || !m.checked.Before(began) {
-		return false
+		return time.Time{}, false
 	}
 	m.checked = time.Now()
 	m.pings.Add(1)
-	return true
+	return m.latest, true
 }
 
 // MayPurge reports whether the idle connections of an application's pool may be closed now, because one of them has led to a

@@ -16,7 +16,7 @@ import (
 // counting returns a Monitor and the number of its checks.
 func counting(t *testing.T) (*Monitor, *atomic.Int64) {
 	var checks atomic.Int64
-	m := NewMonitor(t.Context(), func() ([]Ping, bool) {
+	m := NewMonitor(t.Context(), func(time.Time) ([]Ping, bool) {
 		checks.Add(1)
 		return nil, false
 	})
@@ -74,7 +74,7 @@ func TestChecksAreAtLeastASecondApart(t *testing.T) {
 func TestNoCheckReturnsWhileDeadConnectionsAreInThePool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var taken atomic.Bool
-		m := NewMonitor(t.Context(), func() ([]Ping, bool) {
+		m := NewMonitor(t.Context(), func(time.Time) ([]Ping, bool) {
 			time.Sleep(time.Millisecond)
 			taken.Store(true)
 			return nil, false
@@ -93,7 +93,7 @@ func TestStopWaitsForPings(t *testing.T) {
 	for full, timeout := range map[bool]time.Duration{false: limits.Silence, true: fullPoolTimeout} {
 		synctest.Test(t, func(t *testing.T) {
 			dead := func(ctx context.Context) { <-ctx.Done() }
-			m := NewMonitor(t.Context(), func() ([]Ping, bool) { return []Ping{dead, dead}, full })
+			m := NewMonitor(t.Context(), func(time.Time) ([]Ping, bool) { return []Ping{dead, dead}, full })
 			began := time.Now()
 			call(m, 2*minOverdue)
 			m.Stop()

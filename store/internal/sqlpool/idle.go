@@ -15,10 +15,13 @@ func (o *ownSessions) closeIdle() {
 }
 
 // takeIdle takes the idle sessions out of the pool, for a [dial.Monitor].
-func (o *ownSessions) takeIdle() (pings []dial.Ping, full bool) {
+func (o *ownSessions) takeIdle(since time.Time) (pings []dial.Ping, full bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, s := range o.idle {
+		if s.used.After(since) {
+			break // the remaining ones were used even later
+		}
 		pings = append(pings, func(ctx context.Context) {
 			err := s.conn.PingContext(ctx)
 			if err != nil {
@@ -31,7 +34,8 @@ func (o *ownSessions) takeIdle() (pings []dial.Ping, full bool) {
 			}
 		})
 	}
-	o.idle, o.pinging = nil, o.pinging+len(pings)
+	o.idle = slices.Delete(o.idle, 0, len(pings))
+	o.pinging += len(pings)
 	return pings, o.count >= o.size
 }
 

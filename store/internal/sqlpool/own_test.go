@@ -205,7 +205,7 @@ func TestEachSessionIsClosedWhenItHasBeenIdleLongEnough(t *testing.T) {
 		o.put(second, worked)
 
 		time.Sleep(time.Minute)
-		pings, _ := o.takeIdle()
+		pings, _ := o.takeIdle(time.Now())
 		for _, ping := range slices.Backward(pings) {
 			ping(t.Context()) // a ping is not a use
 		}
@@ -251,7 +251,7 @@ func TestTrim(t *testing.T) {
 	bubble(t, "a session that may be dead does not replace one that works", func(t *testing.T) {
 		o, server := newSessions(t, nil)
 		o.put(take(t, o), worked)
-		pings, _ := o.takeIdle()
+		pings, _ := o.takeIdle(time.Now())
 		o.put(take(t, o), worked)
 		assert.True(t, o.trim(1))
 		assert.EqualValues(t, 2, server.open.Load())

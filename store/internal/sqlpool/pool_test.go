@@ -200,3 +200,45 @@ func TestOnlyALeaseThatIsStillHeldGetsASpareSession(t *testing.T) {
 		})
 	}
 }
+
+func TestReadWhoseCallerHasLeftGetsAGracePeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hang, respond := gate()
+		p := Open(&server{query: func(ctx context.Context, _ string) error { return hang(ctx) }}, Config{Engine: engine})
+		defer p.Close()
+		read := func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			defer cancel()
+			return ask(ctx, p, Call{Cancel: true})
+		}
+
+		began := time.Now()
+		err := read()
+		assert.ErrorIs(t, err, context.DeadlineExceeded)
+		assert.NotErrorIs(t, err, context.Canceled)
+		assert.Equal(t, 500*time.Millisecond, time.Since(began))
+
+		time.AfterFunc(700*time.Millisecond, respond)
+		assert.ErrorIs(t, read(), context.DeadlineExceeded)
+		assert.NoError(t, read())
+	})
+}
+
+func TestSessionThatHasJustRespondedIsNotPinged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, _ := newSessions(t, nil)
+		doubtful := take(t, o)
+		live := take(t, o)
+		o.put(doubtful, worked)
+		began := time.Now()
+		time.Sleep(time.Millisecond)
+		o.put(live, worked)
+
+		pings, _ := o.takeIdle(began)
+		require.Len(t, pings, 1)
+		assert.Same(t, live, take(t, o))
+
+		pings[0](t.Context())
+		o.put(live, worked)
+	})
+}
