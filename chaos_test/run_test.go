@@ -81,11 +81,11 @@ type run struct {
 
 // newClient opens the client with this index. The wrappers that record calls and inject faults would make every call use the
 // store's blocking methods. So with odd seeds the client's calls are batched above those wrappers, and reach the store below
-// them as call records, as they do in production.
+// them through its starter, as they do in production.
 func (r *run) newClient(i int) (*history.Client, error) {
 	st, open := r.topology.store(i), r.open
 	if r.seed%2 == 1 {
-		st = callpath.Records(st)
+		st = callpath.ViaStarter(st)
 		open = func(st store.Store, o history.Observer) (history.Locker, error) {
 			return r.open(callpath.Batched(st), o)
 		}

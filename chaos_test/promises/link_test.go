@@ -75,7 +75,7 @@ func (l link) Acquire(ctx context.Context, claim store.Claim) (store.Lease, erro
 			l.c.misrouted.Store(false)
 			return store.Lease{}, drop(&request{op: "acquire"})
 		}
-		return callpath.Records(l.c.db.table).Acquire(ctx, claim)
+		return callpath.ViaStarter(l.c.db.table).Acquire(ctx, claim)
 	})
 }
 
@@ -90,7 +90,7 @@ func (l link) Renew(ctx context.Context, claims []store.Claim) ([]store.Result, 
 
 func (l link) Release(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
 	return send(ctx, l.c, "release", claims, func(ctx context.Context) ([]store.Result, error) {
-		return callpath.Records(l.c.db.table).Release(ctx, claims)
+		return callpath.ViaStarter(l.c.db.table).Release(ctx, claims)
 	})
 }
 

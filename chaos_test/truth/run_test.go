@@ -102,7 +102,7 @@ func newRun(seed uint64, s site) *run {
 	return r
 }
 
-// batches reports whether the run uses call records and batched statements, as a client does with the stores of this
+// batches reports whether the run uses a starter and batched statements, as a client does with the stores of this
 // module. The other runs call the store's blocking methods. Bit 0 of the seed is not used, because it selects the failover.
 func (r *run) batches() bool { return r.seed&2 != 0 }
 
@@ -224,7 +224,7 @@ func (r *run) replace(p *process) (old *client) {
 	c.link = &link{run: r, client: c, table: r.table, dice: p.dice.fork()}
 	var st store.Store = c.link
 	if r.batches() {
-		st, c.link.table = callpath.Batched(st), callpath.Records(r.table)
+		st, c.link.table = callpath.Batched(st), callpath.ViaStarter(r.table)
 	}
 	var err error
 	if c.Client, err = mutex.New(st, mutex.Config{TTL: ttl, Instance: c.instance}); err != nil {

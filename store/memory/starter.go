@@ -8,7 +8,7 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-type async = call.Async
+type starterField = call.StarterField
 
 // newStarter batches the acquisitions of one client in the same way as the SQL stores do, so that tests with this store
 // run the same client code as production. Each client has a queue of its own, because clients may be in different

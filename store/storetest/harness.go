@@ -169,7 +169,7 @@ type testCase struct {
 	needs needs
 	run   func(s *suite)
 
-	methodsOnly bool // the case is about calls that never reach a store as call records
+	methodsOnly bool // the case is about calls that never reach a store through its starter
 }
 
 func (c testCase) runIn(t *testing.T, h Harness) {
@@ -195,10 +195,10 @@ func (c testCase) runIn(t *testing.T, h Harness) {
 		hasStarter = call.HasStarter(st)
 		c.run(newSuite(t, h, st, methods))
 	})
-	// An uncontended lock reaches the stores of this module as a call record, and not through their methods.
+	// An uncontended lock reaches the stores of this module through their starter, and not through their methods.
 	if hasStarter && !c.methodsOnly {
-		t.Run("call records", func(t *testing.T) {
-			h.Exec(t, func(t *testing.T) { c.run(newSuite(t, h, h.Open(t), callpath.Records)) })
+		t.Run("starter", func(t *testing.T) {
+			h.Exec(t, func(t *testing.T) { c.run(newSuite(t, h, h.Open(t), callpath.ViaStarter)) })
 		})
 	}
 }

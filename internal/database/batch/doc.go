@@ -12,7 +12,7 @@
 // No timer collects requests, so a lone caller is never delayed, and the statements grow with the load.
 //
 // A request joins a queue in one of two ways. [Queue.Do] blocks, and serves the methods of [store.Store]. [Queue.Start]
-// takes a call record of package call and needs no goroutine while it waits. An uncontended lock uses Start
+// takes a call from the store's starter and needs no goroutine while it waits. An uncontended lock uses Start
 // (see [NewStarter]).
 //
 // A store has one Queue for each kind of statement. It has none for renewals, which must never wait behind other calls.

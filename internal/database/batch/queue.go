@@ -49,7 +49,7 @@ type Queue[R, A any] struct {
 	timer   *time.Timer    // runs only while requests are waiting
 }
 
-// Call is what a queue needs to know about a call record of package call.
+// Call is what a queue needs to know about a call from the store's starter.
 type Call interface {
 	Context() context.Context
 	Canceled() bool

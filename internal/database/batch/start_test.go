@@ -14,17 +14,17 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// record is a call record that is canceled with its context.
-type record struct{ ctx context.Context }
+// startedCall is a call that is canceled with its context.
+type startedCall struct{ ctx context.Context }
 
-func (r record) Context() context.Context { return r.ctx }
-func (r record) Canceled() bool           { return r.ctx.Err() != nil }
-func (r record) OnCancel(withdraw func()) { context.AfterFunc(r.ctx, withdraw) }
+func (c startedCall) Context() context.Context { return c.ctx }
+func (c startedCall) Canceled() bool           { return c.ctx.Err() != nil }
+func (c startedCall) OnCancel(withdraw func()) { context.AfterFunc(c.ctx, withdraw) }
 
 // start is like call, but uses Start.
 func (r *rig) start(ctx context.Context, request string) <-chan error {
 	done := make(chan error, 1)
-	r.Start(record{ctx}, request, func(response string, err error) {
+	r.Start(startedCall{ctx}, request, func(response string, err error) {
 		if err == nil {
 			assert.Equal(r.t, request+"!", response)
 		}

@@ -22,8 +22,8 @@
 //
 // # Calls without goroutines
 //
-// A [Call] is a record with one timer. A store with only the methods of [store.Store] needs a goroutine for each call,
-// because those methods block. The stores of this module also have a [Starter], which adds the record to a batched
+// A [Call] is a struct with one timer. A store with only the methods of [store.Store] needs a goroutine for each call,
+// because those methods block. The stores of this module also have a [Starter], which adds the call to a batched
 // statement. The goroutine that sends the statement then completes all of its calls in one pass.
 //
 // # Errors

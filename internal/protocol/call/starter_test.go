@@ -19,13 +19,13 @@ import (
 // collecting is a store with a starter that only collects the calls, so that the test can end them.
 type collecting struct {
 	store.Store
-	call.Async
+	call.StarterField
 	calls chan *call.Acquisition
 }
 
 func newCollecting() *collecting {
 	s := &collecting{calls: make(chan *call.Acquisition, 1000)}
-	s.Async = call.NewAsync(s, func() call.Starter {
+	s.StarterField = call.NewStarterField(s, func() call.Starter {
 		return call.Starter{StartAcquire: func(c *call.Acquisition) { s.calls <- c }}
 	})
 	return s

@@ -1,8 +1,8 @@
 // Package callpath lets tests choose how a call reaches a store.
 //
-// A client hands call records to the stores of this module, and calls the blocking methods of any other store, including
+// A client uses the starters of the stores of this module, and calls the blocking methods of any other store, including
 // every wrapper (see package call). Tests that wrap a store to inject faults or to record its calls would therefore never
-// run the first path. The two wrappers in this package bring it back: [Batched] above such a wrapper, and [Records] below it.
+// run the first path. The two wrappers in this package bring it back: [Batched] above such a wrapper, and [ViaStarter] below it.
 package callpath
 
 import (
@@ -28,14 +28,14 @@ func (w wrapper) innerPasses() bool {
 
 type batched struct {
 	wrapper
-	call.Async
+	call.StarterField
 }
 
-// Batched returns a store that takes call records, and sends them to inner in batches, as the SQL stores do. A batch returns
+// Batched returns a store whose starter sends calls to inner in batches, as the SQL stores do. A batch returns
 // when all of its calls have returned. So a fault in inner affects the whole batch, like a fault of a real connection.
 func Batched(inner store.Store) store.Store {
 	s := &batched{wrapper: wrapper{inner}}
-	s.Async = call.NewAsync(s, s.newStarter)
+	s.StarterField = call.NewStarterField(s, s.newStarter)
 	return s
 }
 
@@ -99,24 +99,24 @@ func sendAll(_ context.Context, take func() []request) ([]response, error) {
 	return responses, nil
 }
 
-type records struct{ wrapper }
+type viaStarter struct{ wrapper }
 
-// Records returns a store whose Acquire and Release methods reach inner as call records. They wait for the result of inner
+// ViaStarter returns a store whose Acquire and Release methods reach inner through its starter. They wait for the result of inner
 // however late it is, as the methods of inner would.
-func Records(inner store.Store) store.Store { return &records{wrapper{inner}} }
+func ViaStarter(inner store.Store) store.Store { return &viaStarter{wrapper{inner}} }
 
-func (s *records) Passes(st store.Store) bool { return st == s && s.innerPasses() }
+func (s *viaStarter) Passes(st store.Store) bool { return st == s && s.innerPasses() }
 
 // noTimeout is longer than any test.
 const noTimeout = 365 * 24 * time.Hour
 
-func (s *records) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
+func (s *viaStarter) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
 	return inTimeOrLate(func(late func(store.Lease, error)) (store.Lease, error) {
 		return call.New(s.Store).Acquire(ctx, noTimeout, c, late)
 	})
 }
 
-func (s *records) Release(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
+func (s *viaStarter) Release(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
 	return inTimeOrLate(func(late func([]store.Result, error)) ([]store.Result, error) {
 		return call.New(s.Store).Release(ctx, noTimeout, claims, late)
 	})

@@ -107,13 +107,13 @@ func (db *database) release(claims []store.Claim) ([]store.Result, error) {
 }
 
 type (
-	async   = call.Async
-	batches = batch.Queue[store.Claim, store.Result]
+	starterField = call.StarterField
+	batches      = batch.Queue[store.Claim, store.Result]
 )
 
 // remote is the store of one client. It batches its calls with the same code as the SQL stores.
 type remote struct {
-	async
+	starterField
 	db                      *database
 	grants, polls, releases *batches
 }
@@ -123,7 +123,7 @@ func (db *database) open() *remote {
 	if p := db.current(); p.unbatched || p.rowLock > 0 {
 		return r
 	}
-	r.async = call.NewAsync(r, func() call.Starter {
+	r.starterField = call.NewStarterField(r, func() call.Starter {
 		return batch.NewStarter(r, func(c *call.Acquisition) {
 			r.grants.Start(c, c.Claims[0], func(res store.Result, err error) { batch.EndAcquire(c, res, err) })
 		}, func(c *call.Batch) {
