@@ -20,7 +20,10 @@ func (c *Caller) LimitWait(now time.Time, wait, attempt, confirm time.Duration) 
 	if wait < 0 {
 		return
 	}
-	if c.Until, c.Grace = now.Add(wait), min(attempt, MaxGrace); wait == 0 {
+
+	c.Until = now.Add(wait)
+	c.Grace = min(attempt, MaxGrace)
+	if wait == 0 {
 		c.Grace = max(attempt, confirm+c.Grace)
 	}
 }
@@ -42,14 +45,20 @@ func (l *Callers) admit(now time.Time, urgent bool) bool {
 	if l.Limiter == nil {
 		return true
 	}
-	patient, hasty := limiter.Need{Urgent: true}, limiter.Need{Urgent: true}
-	if all := l.all.summary(); !urgent {
-		patient = limiter.Need{Since: l.nth(all.callers - 1).joined, Deadline: all.lastDeadline()}
+
+	patient := limiter.Need{Urgent: true}
+	hasty := limiter.Need{Urgent: true}
+	if !urgent {
+		all := l.all.summary()
+		newest := l.nth(all.callers - 1)
+		patient = limiter.Need{Since: newest.joined, Deadline: all.lastDeadline()}
 		first, _ := l.all.search(func(s summary) bool { return s.soonest.Equal(all.soonest) })
 		hasty = limiter.Need{Since: first.joined, Deadline: all.soonest}
 	}
-	l.limited = !l.Limiter.Admit(now, &l.Ticket, patient, hasty)
-	return !l.limited
+
+	admitted := l.Limiter.Admit(now, &l.Ticket, patient, hasty)
+	l.limited = !admitted
+	return admitted
 }
 
 // leaveLimiter gives up the position in the limiter's queue, unless this call of Next still has a request waiting there.
@@ -68,7 +77,10 @@ func later(a, b time.Time) time.Time {
 
 // earlier returns the earlier of two times. The zero time means never.
 func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() {
+		return b
+	}
+	if !b.IsZero() && b.Before(a) {
 		return b
 	}
 	return a

@@ -22,15 +22,19 @@ func (b *Beat) join(now, due time.Time) time.Time {
 	if b == nil {
 		return due
 	}
+
 	past, _ := slices.BinarySearchFunc(b.planned, now, time.Time.Compare)
 	b.planned = b.planned[past:]
+
 	i, found := slices.BinarySearchFunc(b.planned, due, time.Time.Compare)
-	switch {
-	case found:
-	case i > 0 && b.planned[i-1].Sub(now) >= due.Sub(now)*2/5:
-		return b.planned[i-1]
-	default:
-		b.planned = slices.Insert(b.planned, i, due)
+	if found {
+		return due
 	}
+	minWait := due.Sub(now) * 2 / 5
+	if i > 0 && b.planned[i-1].Sub(now) >= minWait {
+		return b.planned[i-1]
+	}
+
+	b.planned = slices.Insert(b.planned, i, due)
 	return due
 }

@@ -28,7 +28,8 @@ type Bid struct {
 
 	// Until windowEnds, the process may reacquire the name as if it had waited since windowSince. See
 	// [reacquireWindow].
-	windowSince, windowEnds time.Time
+	windowSince time.Time
+	windowEnds  time.Time
 }
 
 // flight tracks the bids whose requests are in flight. Each bid is in exactly one list, with the oldest in front.
@@ -53,12 +54,17 @@ func (f *flight) widens() bool {
 // slow reports whether so many requests are overdue that the whole store seems slow. More requests would not help then.
 func (f *flight) slow() bool { return f.stalled > MaxSmallSet }
 
+func (b *Bid) inFlight() bool { return !b.sent.IsZero() }
+
 // moveTo moves the bid to another list of [flight]. If stage is nil, the bid is only removed from its current list.
 func (b *Bid) moveTo(stage *list.List) {
 	if b.stage != nil {
 		b.stage.Remove(b.element)
 	}
-	if b.stage, b.element = stage, nil; stage != nil {
+
+	b.stage = stage
+	b.element = nil
+	if stage != nil {
 		b.element = stage.PushBack(b)
 	}
 }
@@ -66,19 +72,26 @@ func (b *Bid) moveTo(stage *list.List) {
 // expects reports whether a request that was sent at sent is not yet overdue. A request is overdue when it takes much
 // longer than the previous one. A zero sent means that no request is in flight.
 func (s *Set) expects(now, sent time.Time, p *Plan) bool {
-	return !sent.IsZero() && !p.due(now, sent.Add(max(4*s.took, 2*maxNext)))
+	if sent.IsZero() {
+		return false
+	}
+	overdueAt := sent.Add(max(4*s.took, 2*maxNext))
+	return !p.due(now, overdueAt)
 }
 
 // noticeOverdue marks requests that take too long as overdue, so that their callers can try other names.
 func (s *Set) noticeOverdue(now time.Time, p *Plan) {
-	for f := &s.flight; f.awaited.Len() > 0; {
+	f := &s.flight
+	for f.awaited.Len() > 0 {
 		b := f.awaited.Front().Value.(*Bid)
 		if s.expects(now, b.sent, p) {
 			return
 		}
+
 		b.moveTo(&f.overdue)
 		s.turns.blocked(now, b)
-		if f.stalled++; !f.slow() {
+		f.stalled++
+		if !f.slow() {
 			s.unassign(b)
 		}
 	}
@@ -87,14 +100,19 @@ func (s *Set) noticeOverdue(now time.Time, p *Plan) {
 // cancelOverdue cancels overdue requests whose askers have left, as a [Queue] does. Such a request may have written a
 // row and then hung, and that row would keep the other callers out.
 func (s *Set) cancelOverdue(now time.Time, p *Plan) {
-	for f := &s.flight; f.overdue.Len() > 0; {
+	f := &s.flight
+	for f.overdue.Len() > 0 {
 		b := f.overdue.Front().Value.(*Bid)
 		if b.asker.waits() {
 			return
 		}
-		if b.left = cmp.Or(b.left, now); !p.due(now, b.left.Add(linger(s.took))) {
+
+		b.left = cmp.Or(b.left, now)
+		cancelAt := b.left.Add(linger(s.took))
+		if !p.due(now, cancelAt) {
 			return
 		}
+
 		b.moveTo(&f.canceled)
 		p.Cancel = append(p.Cancel, b)
 	}
@@ -112,7 +130,8 @@ func (s *Set) unserved() *Caller {
 // assign records that b is in flight for c, unless c has left or already has a bid.
 func (s *Set) assign(b *Bid, c *Caller) {
 	if c.waits() && c.bid == nil {
-		b.caller, c.bid = c, b
+		b.caller = c
+		c.bid = b
 		s.all.changed(c)
 	}
 }
@@ -128,10 +147,17 @@ func (s *Set) unassign(b *Bid) {
 // ask adds the request for b to the plan. since is when the process began to wait. c is nil for the waiting bid (see
 // [line]): that bid is usually refused, so a caller that relied on it could lose a free name to a later caller.
 func (s *Set) ask(now, since time.Time, b *Bid, c *Caller, p *Plan) {
-	b.sent, b.Waits, b.Waited = now, b == s.line.bid, now.Sub(since)
-	b.asker, b.left, s.bids[b.Name], p.Ask = cmp.Or(c, s.nth(0)), time.Time{}, b, b
+	b.sent = now
+	b.Waits = b == s.line.bid
+	b.Waited = now.Sub(since)
+	b.asker = cmp.Or(c, s.First())
+	b.left = time.Time{}
+
+	s.bids[b.Name] = b
 	b.moveTo(&s.flight.awaited)
 	s.assign(b, c)
+
+	p.Ask = b
 }
 
 // Confirming reports that the store has granted the bid, but the replicas do not show it yet.
@@ -142,7 +168,8 @@ func (s *Set) Bid(name string) *Bid { return s.bids[name] }
 
 // finishTimed is like finish, but also records the latency of the request.
 func (s *Set) finishTimed(now time.Time, b *Bid) {
-	s.took, s.flight.stalled = now.Sub(b.sent), 0
+	s.took = now.Sub(b.sent)
+	s.flight.stalled = 0
 	s.finish(b)
 }
 
@@ -150,5 +177,7 @@ func (s *Set) finishTimed(now time.Time, b *Bid) {
 func (s *Set) finish(b *Bid) {
 	b.moveTo(nil)
 	s.unassign(b)
-	b.sent, b.asker, s.responded = time.Time{}, nil, true
+	b.sent = time.Time{}
+	b.asker = nil
+	s.responded = true
 }

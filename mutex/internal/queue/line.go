@@ -43,26 +43,44 @@ func (s *Set) waitInLine(now time.Time, p *Plan) {
 	if s.inGrace() == s.count() {
 		return
 	}
-	claim := s.nth(0).Claim
+
+	claim := s.First().Claim
 	if l.bid != nil && l.bid.Claim != claim {
 		s.leaveLine() // its caller has left
 	}
-	if l.bid != nil && !l.bid.sent.IsZero() {
+	if l.bid != nil && l.bid.inFlight() {
 		return
 	}
-	if s.unserved() == nil || l.bid == nil && (len(s.search.free) > 0 || s.expects(now, s.search.sent, p)) {
+	if s.unserved() == nil {
 		return
 	}
-	if l.entered = true; !s.nextWaiters || !p.due(now, l.askAt) || !s.admit(now, l.isNext) {
+
+	if l.bid == nil {
+		mayFindFreeName := len(s.search.free) > 0 || s.expects(now, s.search.sent, p)
+		if mayFindFreeName {
+			return
+		}
+	}
+
+	l.entered = true
+	if !s.nextWaiters || !p.due(now, l.askAt) {
 		return
 	}
+
+	admitted := s.admit(now, l.isNext)
+	if !admitted {
+		return
+	}
+
 	if l.bid == nil {
 		name, ok := s.nextLine()
 		if !ok {
 			return
 		}
-		l.bid, l.changeTo = &Bid{Name: name, Claim: claim, SetLine: s.large() && name != l.changeTo}, ""
+		l.bid = &Bid{Name: name, Claim: claim, SetLine: s.large() && name != l.changeTo}
+		l.changeTo = ""
 	}
+
 	l.again = false
 	s.ask(now, s.since, l.bid, nil, p)
 }
@@ -73,13 +91,15 @@ func (s *Set) waitInLine(now time.Time, p *Plan) {
 func (s *Set) nextLine() (name string, ok bool) {
 	l := &s.line
 	if i, found := slices.BinarySearch(s.names, l.changeTo); found {
-		l.index = i - 1
+		l.index = i - 1 // so that the loop below begins with this name
 	} else if s.large() && s.has(l.latest) && s.bids[l.latest] == nil {
 		return l.latest, true
 	}
+
 	for range s.names {
 		l.index = (l.index + 1) % len(s.names)
-		if name = s.names[l.index]; s.bids[name] == nil && s.held[name] == nil {
+		name = s.names[l.index]
+		if s.bids[name] == nil && s.held[name] == nil {
 			return name, true
 		}
 	}
@@ -90,10 +110,13 @@ func (s *Set) nextLine() (name string, ok bool) {
 func (s *Set) refusedInLine(now, sent time.Time, why *store.HeldError) {
 	l := &s.line
 	if !l.isNext {
-		l.nextSince, l.grants = clock.DatabaseTime(why.Lease), map[string]time.Time{}
+		l.nextSince = clock.DatabaseTime(why.Lease)
+		l.grants = map[string]time.Time{}
 	}
+
 	l.refused(s.Random, now, sent, why, s.Notified)
-	s.search.hits, s.search.contended = 0, true
+	s.search.hits = 0
+	s.search.contended = true
 	switch {
 	case !why.Next:
 		s.giveUp(l.bid)
@@ -107,6 +130,7 @@ func (s *Set) refusedInLine(now, sent time.Time, why *store.HeldError) {
 	case l.again:
 		l.askAt = now
 	}
+
 	if soon := now.Add(s.surveyEvery(now)); !s.search.doubted && soon.Before(s.search.at) {
 		s.search.at = soon
 	}
@@ -118,9 +142,11 @@ func (s *Set) tryOtherLines(now time.Time) {
 	if l.untried == 0 && !s.large() && now.Sub(l.tried) >= roundPause {
 		l.untried = max(len(s.names)-len(s.held)-1, 0)
 	}
+
 	if l.untried > 0 {
 		l.untried--
-		l.askAt, l.tried = now, now
+		l.askAt = now
+		l.tried = now
 	}
 }
 
@@ -132,9 +158,15 @@ func (s *Set) tryOtherLines(now time.Time) {
 // happens because a plain Lock of that name does not see the shared line.
 func (s *Set) observe(lease store.Lease) {
 	l := &s.line
-	if !l.isNext || !s.has(lease.Name) || s.held[lease.Name] != nil || !lease.Acquired.After(l.nextSince) {
+	if !l.isNext {
 		return
 	}
+
+	grantedMeanwhile := s.wants(lease.Name) && lease.Acquired.After(l.nextSince)
+	if !grantedMeanwhile {
+		return
+	}
+
 	since, seen := l.grants[lease.Name]
 	switch {
 	case l.bid.SetLine:
@@ -145,6 +177,7 @@ func (s *Set) observe(lease store.Lease) {
 		l.grants[lease.Name] = lease.Acquired
 		return
 	}
+
 	if lease.Acquired.Sub(since) > 2*maxWindow { // too long to be one holder that reacquires the name within its window
 		s.leaveLine()
 		l.changeTo = lease.Name
@@ -154,11 +187,13 @@ func (s *Set) observe(lease store.Lease) {
 // leaveLine abandons the waiting bid. If its request is in flight, the bid is abandoned only when it is refused.
 func (s *Set) leaveLine() {
 	if b := s.line.bid; b != nil {
-		s.leaving, s.left = b, time.Time{}
-		if b.sent.IsZero() {
+		s.leaving = b
+		s.left = time.Time{}
+		if !b.inFlight() {
 			s.giveUp(b)
 		}
 	}
+
 	s.line = line{index: s.line.index, latest: s.line.latest}
 }
 
@@ -183,9 +218,14 @@ func (s *Set) Cleaned(b *Bid) {
 // the waiting bid is affected, in which case Next must be called.
 func (s *Set) ReleasedElsewhere(now time.Time, name string) bool {
 	l := &s.line
-	if l.bid == nil || name != "" && name != l.bid.Name {
+	if l.bid == nil {
 		return false
 	}
-	l.askAt, l.again = now, true
+	if name != "" && name != l.bid.Name {
+		return false
+	}
+
+	l.askAt = now
+	l.again = true
 	return true
 }

@@ -12,6 +12,8 @@ type reacquireWindow struct {
 	used  time.Duration // how much of the window has been used
 }
 
+func (w reacquireWindow) isOpen() bool { return !w.since.IsZero() }
+
 // maxWindow is the length of a reacquireWindow. A longer window raises the throughput, but other processes wait longer.
 const maxWindow = 120 * time.Millisecond
 
@@ -27,23 +29,31 @@ const maxHandoffs = 12
 // A handoff stays within the process, because the next waiter in another process may have given up. The store only
 // compares waiting times: if it let every holder reacquire its lock ahead of the line, the order would be random.
 func (q *Queue) Successor(now time.Time) (claim Claim, waited time.Duration, ok bool) {
-	if q.count() == 0 || !q.NextWaiters || q.took > maxWindow { // a slow store needs all the time of an Unlock for the release
+	if q.count() == 0 || !q.NextWaiters {
 		return Claim{}, 0, false
 	}
+	if q.took > maxWindow {
+		return Claim{}, 0, false // a slow store needs all the time of an Unlock for the release
+	}
+
 	hold := now.Sub(q.granted)
-	if q.handedOffFor += max(hold, maxWindow/maxHandoffs); q.handedOffFor > maxWindow {
+	q.handedOffFor += max(hold, maxWindow/maxHandoffs)
+	if q.handedOffFor > maxWindow {
 		return Claim{}, 0, false
 	}
-	if !q.window.since.IsZero() {
+
+	if q.window.isOpen() {
 		if q.window.used+q.took+hold >= maxWindow {
 			return Claim{}, 0, false // another process is probably next, and the refusal would only delay it
 		}
 		waited = now.Sub(q.window.since)
 	}
+
 	next := q.all.pick(now, q.took+max(hold, q.hold)) // q.hold includes the time of the previous handoff
 	if next.Claim.MinHold > 0 {
 		return Claim{}, 0, false // if that caller left and the process ended, the row would stay for the whole hold
 	}
+
 	q.owner = owner{sent: true, claim: next.Claim, chosen: next}
 	return next.Claim, waited, true
 }
@@ -56,11 +66,14 @@ func (q *Queue) DropSuccessor() { q.owner = owner{} }
 func (q *Queue) Released(now time.Time) {
 	q.endHold(now)
 	q.window.used += q.took + q.hold
-	if !q.window.since.IsZero() && (q.window.used < maxWindow || q.owner.sent) {
+	handedOff := q.owner.sent
+	staysOpen := q.window.used < maxWindow || handedOff
+	if q.window.isOpen() && staysOpen {
 		q.owner.since = q.window.since
 	} else {
 		q.window = reacquireWindow{}
 	}
+
 	if !q.NextWaiters && q.count() > 0 {
 		q.poll.askAt = now.Add(fairPause(&q.keptSince, now))
 	}
@@ -69,12 +82,16 @@ func (q *Queue) Released(now time.Time) {
 // Lost reports that this process has lost the name. Its row may still be there.
 func (q *Queue) Lost(now time.Time) {
 	q.endHold(now)
-	q.window, q.keptSince = reacquireWindow{}, time.Time{}
+	q.window = reacquireWindow{}
+	q.keptSince = time.Time{}
 }
 
 func (q *Queue) endHold(now time.Time) {
-	q.state, q.released, q.hold = idle, now, now.Sub(q.granted)
-	q.owner.since, q.poll = now, poll{askAt: now}
+	q.state = idle
+	q.released = now
+	q.hold = now.Sub(q.granted)
+	q.owner.since = now
+	q.poll = poll{askAt: now}
 	if !q.owner.sent {
 		q.handedOffFor = 0
 	}

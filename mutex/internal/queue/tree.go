@@ -9,10 +9,11 @@ import (
 // so a query such as "who is the first caller with a second left?" takes logarithmic time. The tree is a treap, which
 // means that pseudo-random priorities keep it balanced.
 type node struct {
-	caller      *Caller
-	left, right *node
-	priority    uint64
-	sum         summary
+	caller   *Caller
+	left     *node
+	right    *node
+	priority uint64
+	sum      summary
 }
 
 // summary aggregates a group of callers. A time field is zero if no caller in the group has such a time.
@@ -40,10 +41,21 @@ func (s *summary) lastDeadline() time.Time {
 }
 
 func (c *Caller) summary() summary {
-	s := summary{callers: 1, endless: c.Ends.IsZero(), ends: c.Ends, until: c.Until, deadline: c.Deadline()}
-	s.patient, s.soonest = s.deadline.IsZero(), s.deadline
+	deadline := c.Deadline()
+	s := summary{
+		callers:  1,
+		endless:  c.Ends.IsZero(),
+		ends:     c.Ends,
+		until:    c.Until,
+		patient:  deadline.IsZero(),
+		deadline: deadline,
+		soonest:  deadline,
+	}
+
 	if c.inGrace {
-		s.inGrace, s.until, s.graceEnds = 1, time.Time{}, c.graceEnds()
+		s.inGrace = 1
+		s.until = time.Time{}
+		s.graceEnds = c.graceEnds()
 	}
 	if c.bid != nil {
 		s.served = 1
@@ -53,13 +65,20 @@ func (c *Caller) summary() summary {
 
 func (s summary) plus(t summary) summary {
 	return summary{
-		callers: s.callers + t.callers, inGrace: s.inGrace + t.inGrace, served: s.served + t.served,
-		endless: s.endless || t.endless, ends: later(s.ends, t.ends), until: earlier(s.until, t.until),
-		patient: s.patient || t.patient, deadline: later(s.deadline, t.deadline),
-		soonest: earlier(s.soonest, t.soonest), graceEnds: earlier(s.graceEnds, t.graceEnds),
+		callers:   s.callers + t.callers,
+		inGrace:   s.inGrace + t.inGrace,
+		served:    s.served + t.served,
+		endless:   s.endless || t.endless,
+		ends:      later(s.ends, t.ends),
+		until:     earlier(s.until, t.until),
+		patient:   s.patient || t.patient,
+		deadline:  later(s.deadline, t.deadline),
+		soonest:   earlier(s.soonest, t.soonest),
+		graceEnds: earlier(s.graceEnds, t.graceEnds),
 	}
 }
 
+// nobody is the summary of the empty tree.
 var nobody summary
 
 // summary returns the summary of the tree, which must not be modified.
@@ -82,13 +101,15 @@ func (n *node) search(enough func(summary) bool) (_ *Caller, front summary) {
 	case n.sum.callers == 1:
 		return n.caller, summary{}
 	}
+
 	for {
 		left := front.plus(*n.left.summary())
 		if n.left != nil && enough(left) {
 			n = n.left
 			continue
 		}
-		if front = left.plus(n.caller.summary()); enough(front) {
+		front = left.plus(n.caller.summary())
+		if enough(front) {
 			return n.caller, left
 		}
 		n = n.right
@@ -137,6 +158,7 @@ func concat(front, back *node) *node {
 		front.right = concat(front.right, back)
 		return front.summarize()
 	}
+
 	back.left = concat(front, back.left)
 	return back.summarize()
 }

@@ -12,39 +12,60 @@ type Turns struct {
 	// false for the slots of a semaphore, which are interchangeable.
 	Rotate bool
 
-	last map[string]time.Time // the sort key of each name; the earliest is tried first
+	ranks map[string]rank // by name; a name that was never tried has the zero rank
+}
+
+// rank is the sort key of a name.
+type rank struct {
+	preferred bool      // a slot that has worked comes first, even before those that were never tried
+	at        time.Time // among the other names, the earliest comes first
+}
+
+func (r rank) compare(other rank) int {
+	switch {
+	case r.preferred == other.preferred:
+		return r.at.Compare(other.at)
+	case r.preferred:
+		return -1
+	default:
+		return 1
+	}
 }
 
 func (t *Turns) granted(now time.Time, name string) {
-	if !t.Rotate {
-		now = time.Time{}.Add(-1) // a slot that has worked comes even before those that were never tried
+	if t.Rotate {
+		t.set(name, rank{at: now})
+	} else {
+		t.set(name, rank{preferred: true})
 	}
-	t.set(name, now)
 }
 
 // blocked moves a name whose row seems to be blocked by a row lock behind all other names, for one TTL.
-func (t *Turns) blocked(now time.Time, b *Bid) { t.set(b.Name, now.Add(b.Claim.TTL)) }
+func (t *Turns) blocked(now time.Time, b *Bid) { t.set(b.Name, rank{at: now.Add(b.Claim.TTL)}) }
 
-func (t *Turns) set(name string, at time.Time) {
-	if t.last == nil {
-		t.last = map[string]time.Time{}
+func (t *Turns) set(name string, r rank) {
+	if t.ranks == nil {
+		t.ranks = map[string]rank{}
 	}
-	t.last[name] = at
+	t.ranks[name] = r
 }
 
 // sort puts names in the order in which to try them. Ties are shuffled, so that processes rarely ask for the same name.
 func (t *Turns) sort(r *rand.Rand, names []string) {
 	type turn struct {
 		name string
-		last time.Time
+		rank rank
 	}
+
+	// Copy the names in random order, with an inside-out Fisher-Yates shuffle.
 	turns := make([]turn, len(names))
 	for i, name := range names {
 		at := below(r, i+1)
 		turns[i] = turns[at]
-		turns[at] = turn{name, t.last[name]}
+		turns[at] = turn{name: name, rank: t.ranks[name]}
 	}
-	slices.SortFunc(turns, func(a, b turn) int { return a.last.Compare(b.last) })
+
+	slices.SortFunc(turns, func(a, b turn) int { return a.rank.compare(b.rank) })
 	for i, turn := range turns {
 		names[i] = turn.name
 	}
