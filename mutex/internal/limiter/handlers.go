@@ -22,14 +22,20 @@ const (
 	jobPatience = 5 * time.Second
 
 	// After handlersChange, a caller with more patience replaces the known handlers. After handlersGone, there are none.
-	handlersChange, handlersGone = time.Second, 3 * time.Second
+	handlersChange = time.Second
+	handlersGone   = 3 * time.Second
 )
 
 // notice records that a caller needs a request.
 func (h *handlers) notice(now time.Time, need Need) {
+	if need.Deadline.IsZero() {
+		return
+	}
+
 	patience := need.Deadline.Sub(need.Since)
-	if !need.Deadline.IsZero() && (patience <= h.patience || now.Sub(h.seen) > handlersChange) {
-		h.patience, h.seen = patience, now
+	if patience <= h.patience || now.Sub(h.seen) > handlersChange {
+		h.patience = patience
+		h.seen = now
 	}
 }
 
@@ -38,7 +44,13 @@ func (h *handlers) admit(e *entry) { h.wentLast = !h.isJob(e) }
 
 // isJob reports whether an entry has much more time than the handlers.
 func (h *handlers) isJob(e *entry) bool {
-	return !e.urgent && (e.deadline.IsZero() || e.patience() > jobPatience && e.patience()/jobRatio > h.patience)
+	if e.urgent {
+		return false
+	}
+	if e.deadline.IsZero() {
+		return true
+	}
+	return e.patience() > jobPatience && e.patience()/jobRatio > h.patience
 }
 
 // restrict reports whether an entry has to leave room for handlers.

@@ -42,7 +42,8 @@ const (
 	// Without better knowledge, a store is assumed to complete slowRate calls per second. One that completes more than
 	// fastRate keeps its baseline for as long as its latency stays nearly normal. That is about 500 locks per second if a
 	// release takes as long as a grant, and up to 1,000 if releases are much quicker.
-	slowRate, fastRate = 100, 1000
+	slowRate = 100
+	fastRate = 1000
 )
 
 // limit finds out how many calls may be in flight: as many as the store completes within the target latency.
@@ -113,18 +114,23 @@ func (l *limit) draining(now time.Time) bool {
 // guess returns how many requests may be in flight although the store has not shown that it can handle them. Any sign of
 // a queue ends the guess. A distant store can be too slow for the caller even at a normal latency, so that is a sign too.
 func (l *limit) guess(now time.Time, spare time.Duration) int {
-	switch silence := now.Sub(l.heard); {
+	silence := now.Sub(l.heard)
+	everCongested := !l.congested.IsZero()
+
+	switch {
 	case now.Sub(l.congested) <= troubleWindow:
 		return 0
-	case l.baseline == 0 && !l.congested.IsZero() && silence < 2*l.former+Slack/2:
+	case l.baseline == 0 && everCongested && silence < 2*l.former+Slack/2:
 		// The store was congested before the client went idle, so the former baseline limits the guess. That ends when the
 		// first response is overdue, because the store may have moved further away.
 		return min(int(guessedRate*l.former.Seconds()), fullCalls)
 	case l.baseline == 0 && silence <= 2*plausible: // a new client knows nothing, and assumes a distant store
 		return fullCalls
-	case max(l.latest, silence, l.round.sums[Granted].latency()) > l.normal(), l.latest > max(spare, l.baseline+Slack):
+	case max(l.latest, silence, l.round.sums[Granted].latency()) > l.normal(): // the store is slower than normal
 		return 0
-	case !l.congested.IsZero() && now.Sub(l.starved) <= troubleWindow:
+	case l.latest > max(spare, l.baseline+Slack): // the store is too slow for this caller
+		return 0
+	case everCongested && now.Sub(l.starved) <= troubleWindow:
 		// The overload lasts, and only the limit has kept the queue short. The full guess would flood the store.
 		return min(int(guessedRate*l.baseline.Seconds()), fullCalls, l.callsIn(l.target()))
 	}
@@ -136,7 +142,8 @@ func (l *limit) wake(now time.Time) {
 	if now.Sub(l.counted) > forgetAfter {
 		*l = limit{former: l.baseline, congested: l.congested}
 	}
-	if l.counted = now; l.latest <= l.normal() {
+	l.counted = now
+	if l.latest <= l.normal() {
 		l.heard = now // a store that responded promptly and was then idle is not stalling
 	}
 }
@@ -144,31 +151,43 @@ func (l *limit) wake(now time.Time) {
 // observe records how a call has ended, while the given number of other calls are still in flight.
 func (l *limit) observe(now time.Time, c Call, outcome Outcome, others int) {
 	took := max(now.Sub(c.sent), time.Microsecond)
-	if outcome <= Released {
-		if took <= l.normal() && l.round.closes > 0 && l.silent(now) {
+	responded := outcome == Granted || outcome == Refused || outcome == Released
+	if responded {
+		endsOutage := took <= l.normal() && l.round.closes > 0 && l.silent(now)
+		if endsOutage {
 			l.endRound(now) // This comes first, because with this response the outage would look like a very slow store.
 		}
 		if l.round.stalled {
-			l.round, l.counted, l.previous = round{}, now, 0
+			l.round = round{}
+			l.counted = now
+			l.previous = 0
 		}
-		if l.heard = now; c.request && !c.sent.Before(l.expires) {
+		l.heard = now
+		if c.request && !c.sent.Before(l.expires) {
 			l.measure(now, took, max(c.load, others))
 		}
 	}
+
 	// A slow call that exceeded the limit has proved the guess wrong. Waiting for the end of the round would let the next
 	// burst in as well. The client's first calls prove nothing, because they also wait for the logins.
-	if took > l.normal() && !c.first && c.load > l.callsIn(l.target()) {
+	slow := took > l.normal()
+	if slow && !c.first && c.load > l.callsIn(l.target()) {
 		l.congested = now
 	}
+
 	// A request that was abandoned late counts too, because behind a long queue no request may ever get a response.
-	timed := outcome <= Released || outcome == Abandoned && took > l.normal()
+	abandonedLate := outcome == Abandoned && slow
+	timed := responded || abandonedLate
 	elapsed := now.Sub(l.counted)
 	if timed {
-		if l.latest = took; l.round.closes > 0 && l.round.busy+elapsed > l.round.closes {
+		l.latest = took
+		if l.round.closes > 0 && l.round.busy+elapsed > l.round.closes {
 			l.endRound(now)
 		}
 	}
-	l.round.busy, l.counted = l.round.busy+elapsed, now
+
+	l.round.busy += elapsed
+	l.counted = now
 	if timed {
 		l.round.add(outcome, took, l.previous)
 	}
@@ -177,12 +196,15 @@ func (l *limit) observe(now time.Time, c Call, outcome Outcome, others int) {
 // silent reports whether the round consists mostly of abandoned requests, and no response has arrived for a while.
 func (l *limit) silent(now time.Time) bool {
 	slowest := l.round.slowest()
-	return l.round.sums[Abandoned].took > slowest.took/2 && now.Sub(l.heard) > slowest.latency()/2
+	mostlyAbandoned := l.round.sums[Abandoned].took > slowest.took/2
+	return mostlyAbandoned && now.Sub(l.heard) > slowest.latency()/2
 }
 
 // endRound draws the conclusion from the current round, and begins the next one.
 func (l *limit) endRound(now time.Time) {
-	rate, slowest := l.round.rate, l.round.slowest()
+	rate := l.round.rate
+	slowest := l.round.slowest()
+
 	// A store that does not respond has no throughput to measure. The next round begins with its first response.
 	if l.silent(now) {
 		// A flood looks just like an outage, and the old limit would repeat it as soon as the store has recovered.
@@ -190,9 +212,12 @@ func (l *limit) endRound(now time.Time) {
 		if !l.round.stalled && slowest.count > l.callsIn(Slack) {
 			l.rate /= 2
 		}
-		l.round, l.congested, l.previous = round{stalled: true}, now, slowest.latency()
+		l.round = round{stalled: true}
+		l.congested = now
+		l.previous = slowest.latency()
 		return
 	}
+
 	l.round = round{}
 	l.conclude(now, rate, slowest.latency())
 }
@@ -206,10 +231,13 @@ func (l *limit) endRound(now time.Time) {
 // A low throughput is believed even under a light load. A minimum would help one client whose calls are occasionally
 // slow, but many clients that each kept that minimum would flood a shared store for good.
 func (l *limit) conclude(now time.Time, rate float64, took time.Duration) {
-	if l.baseline = min(l.baseline, took); took > l.normal() {
+	l.baseline = min(l.baseline, took)
+	if took > l.normal() {
 		l.congested = now
 	}
-	switch backlog := now.Sub(l.heldBack) < l.target(); {
+
+	backlog := now.Sub(l.heldBack) < l.target()
+	switch {
 	case l.draining(now) && took < l.normal(): // the queue has drained, so the throughput is low on purpose
 		return
 	case !backlog && took <= l.target(): // the store had too little work to show what it can do
@@ -217,14 +245,19 @@ func (l *limit) conclude(now time.Time, rate float64, took time.Duration) {
 	case rate < l.rate/1.25 && took <= l.normal(): // this may be noise, or a pause between bursts
 		l.rate /= 1.25
 	case max(rate, l.rate) > 1.25*min(rate, l.rate): // there is no queue, or the limit has fallen too far
-		l.rate, l.aim = rate, 2*took+Slack
+		l.rate = rate
+		l.aim = 2*took + Slack
 	case took < l.baseline*3/2: // there is no queue, but short deadlines let the throughput grow only slowly
 		l.rate = max(l.rate, rate)
 	default: // the store is at its capacity; l.rate stays as it is, so that a slow rise adds up to a change
-		l.congested, l.aim = now, l.target()*7/10
+		l.congested = now
+		l.aim = l.target() * 7 / 10
 	}
+
+	l.previous = took
+
 	// A store that is this fast at a nearly normal latency is not held back by its baseline. Draining would only idle it.
-	if l.previous = took; rate > fastRate && took < 2*l.normal() {
+	if rate > fastRate && took < 2*l.normal() {
 		l.expires = nextMeasurement(now)
 	}
 }
@@ -241,24 +274,35 @@ func (l *limit) measure(now time.Time, took time.Duration, calls int) {
 		l.previous = took // If the next response is no faster, the remaining latency comes from the network.
 		return
 	}
+
 	if took > l.baseline*5/4 && !wasQueue {
-		if l.previous = max(l.previous, took); now.Sub(l.expires) < 3*took {
+		l.previous = max(l.previous, took)
+		if now.Sub(l.expires) < 3*took {
 			return
 		}
 		ownQueue := time.Duration(float64(calls) / max(l.rate, slowRate) * float64(time.Second))
 		l.baseline = min(took, max(l.baseline, plausible, took-ownQueue))
 	}
+
 	// If the latency is still far from the baseline, the next request measures again.
-	if l.expires = now; took >= l.baseline*2/3 && (took <= l.baseline*5/4 || wasQueue) {
+	farBelow := took < l.baseline*2/3
+	farAbove := took > l.baseline*5/4 && !wasQueue
+	if farBelow || farAbove {
+		l.expires = now
+	} else {
 		l.expires = nextMeasurement(now)
 	}
+
 	if l.rate == 0 || now.Sub(l.congested) > troubleWindow { // a low throughput in the past is no longer evidence
 		l.rate = max(l.rate, slowRate)
 	}
+
 	// The store completes at least one call per latency. With a lower rate, a few requests that wait for locked rows would
 	// fill the limit of a new client, and a set would not find its free name in time.
-	l.baseline, l.rate = min(l.baseline, took), max(l.rate, l.round.rate, 1/took.Seconds())
-	l.round, l.counted = round{}, now.Add(-took)
+	l.rate = max(l.rate, l.round.rate, 1/took.Seconds())
+	l.baseline = min(l.baseline, took)
+	l.round = round{}
+	l.counted = now.Add(-took)
 }
 
 // nextMeasurement returns when a baseline that was measured now expires, which is 10 to 30 s later. That time is a
@@ -266,5 +310,6 @@ func (l *limit) measure(now time.Time, took time.Duration, calls int) {
 // Otherwise each client would mistake the others' queue for network latency. The result keeps the monotonic reading of
 // now.
 func nextMeasurement(now time.Time) time.Time {
-	return now.Add(now.Add(remeasureEvery).Round(remeasureEvery).Sub(now))
+	onWallClock := now.Add(remeasureEvery).Round(remeasureEvery)
+	return now.Add(onWallClock.Sub(now))
 }

@@ -87,12 +87,20 @@ func (l *Limiter) Admit(now time.Time, t *Ticket, patient, hasty Need) bool {
 	if t.hasty == nil && patient.queue(patient.Since) != hasty.queue(hasty.Since) {
 		t.hasty = &entry{}
 	}
-	if t == l.admitted || l.enter(now, t, &t.patient, patient) || t.hasty != nil && l.enter(now, t, t.hasty, hasty) {
+
+	admitted := t == l.admitted
+	if !admitted {
+		admitted = l.enter(now, t, &t.patient, patient)
+	}
+	if !admitted && t.hasty != nil {
+		admitted = l.enter(now, t, t.hasty, hasty)
+	}
+
+	if admitted {
 		l.admitted = nil
 		l.Leave(t)
-		return true
 	}
-	return false
+	return admitted
 }
 
 // enter reports whether the request of an entry may be sent now. If not, it makes the entry wait in the right queue.
@@ -100,27 +108,36 @@ func (l *Limiter) enter(now time.Time, t *Ticket, e *entry, need Need) bool {
 	e.update(now, t, need)
 	to := need.queue(e.from)
 	l.handlers.notice(now, need)
-	if !e.waits() && l.skipsWait(now, &l.queues[to], e) {
-		l.handlers.admit(e)
-		return true
-	}
-	if !e.waits() || l.mustMove(now, e, to) {
-		l.enqueue(now, e, to)
-	}
-	return false
-}
 
-// skipsWait reports whether a new entry need not wait in queue q. It overtakes no entry that fits, because Open has
-// already woken those. If the store has caught up, it also ends the queue's overload, so that the next burst gets its
-// chance.
-func (l *Limiter) skipsWait(now time.Time, q *queue, e *entry) bool {
-	if q.entries.Len() > 0 || !l.fits(now, e) {
+	if e.waits() {
+		if l.mustMove(now, e, to) {
+			l.enqueue(now, e, to)
+		}
 		return false
 	}
-	if now.Before(q.overloaded) && q.aside.Len() == 0 && l.calls <= l.limit.callsIn(l.limit.target()/4) {
+
+	q := &l.queues[to]
+	if q.entries.Len() > 0 || !l.fits(now, e) {
+		l.enqueue(now, e, to)
+		return false
+	}
+
+	// The new entry overtakes no entry that fits, because Open has already woken those.
+	l.endOverload(now, q)
+	l.handlers.admit(e)
+	return true
+}
+
+// endOverload ends the overload of an empty queue if the store has caught up, so that the next burst gets its chance.
+func (l *Limiter) endOverload(now time.Time, q *queue) {
+	if !now.Before(q.overloaded) {
+		return
+	}
+
+	caughtUp := q.aside.Len() == 0 && l.calls <= l.limit.callsIn(l.limit.target()/4)
+	if caughtUp {
 		q.overloaded = time.Time{}
 	}
-	return true
 }
 
 // mustMove reports whether a waiting entry, whose callers now belong in the queue to, goes to the back of that queue.
@@ -130,7 +147,16 @@ func (l *Limiter) skipsWait(now time.Time, q *queue, e *entry) bool {
 // merely has more time than before keeps its turn.
 func (l *Limiter) mustMove(now time.Time, e *entry, to int) bool {
 	revived := e.list == &l.queues[e.queue].aside && !e.pressed(now)
-	return revived || to != e.queue && to != unlimitedQueue && (to < e.queue || e.queue < limitedQueue)
+	switch {
+	case revived:
+		return true
+	case to == e.queue, to == unlimitedQueue:
+		return false
+	case e.queue == urgentQueue, e.queue == unlimitedQueue:
+		return true
+	default:
+		return to < e.queue // it has become urgent, or has less time
+	}
 }
 
 // enqueue puts an entry at the back of a queue.
@@ -138,6 +164,7 @@ func (l *Limiter) enqueue(now time.Time, e *entry, to int) {
 	q := &l.queues[to]
 	e.queue = to
 	e.moveTo(&q.entries)
+
 	// An overload lasts until the queue has not been full for four times its callers' patience. A shorter lull may only
 	// mean that the queue inside the store is growing, and this queue would then fill up until its callers time out.
 	if l.Full(now, to) {
@@ -156,10 +183,15 @@ func (l *Limiter) Leave(t *Ticket) {
 // tickets are waiting.
 func (l *Limiter) Open(now time.Time) {
 	for e := l.next(now); e != nil; e = l.next(now) {
-		l.admitted, l.limit.heldBack = e.ticket, now
-		if suffered := now.Before(l.queues[e.queue].overloaded) || now.Sub(e.since) > l.limit.normal(); suffered && !l.limit.draining(now) {
+		l.admitted = e.ticket
+		l.limit.heldBack = now
+
+		overloaded := now.Before(l.queues[e.queue].overloaded)
+		starved := overloaded || now.Sub(e.since) > l.limit.normal()
+		if starved && !l.limit.draining(now) {
 			l.limit.starved = now
 		}
+
 		l.handlers.admit(e)
 		l.Leave(e.ticket)
 		e.ticket.Wake()
@@ -172,13 +204,16 @@ func (l *Limiter) Open(now time.Time) {
 func (l *Limiter) next(now time.Time) *entry {
 	for i := range Queues {
 		turn := (l.turn + 1 + i) % Queues
-		if e := l.first(now, &l.queues[turn]); e != nil && l.fits(now, e) {
+		e := l.first(now, &l.queues[turn])
+		if e != nil && l.fits(now, e) {
 			l.turn = turn
 			return e
 		}
 	}
+
 	for i := range Queues {
-		if last := l.queues[i].aside.Back(); last != nil && l.fits(now, last.Value.(*entry)) { // the last has the most time left
+		last := l.queues[i].aside.Back() // the last has the most time left
+		if last != nil && l.fits(now, last.Value.(*entry)) {
 			return last.Value.(*entry)
 		}
 	}
@@ -190,34 +225,46 @@ func (l *Limiter) fits(now time.Time, e *entry) bool {
 	if l.Fixed > 0 {
 		return l.calls < l.Fixed
 	}
+
 	// The calls in flight may all hang, on a dead connection or on locked rows, while the store could serve others. So
 	// if nothing moves, one more request is sent from time to time as a probe. A drain needs probes for the same
 	// reason.
 	probeDue := now.Sub(l.sent) > max(l.limit.target(), l.limit.previous/2)
-	spare := l.limit.spare(now.Add(min(l.Lag, e.deadline.Sub(now)/2)), e.deadline) // the lag may be long out of date
+	if probeDue && l.needsProbes(now) {
+		return true
+	}
+
+	lag := min(l.Lag, e.deadline.Sub(now)/2) // l.Lag may be long out of date
+	spare := l.limit.spare(now.Add(lag), e.deadline)
 	guess := l.limit.guess(now, spare)
 	if l.handlers.restrict(now, e) {
 		spare = min(spare, l.handlers.spareForJobs(l.limit.baseline))
-		guess = l.limit.guess(now, spare) / jobRatio // A wrong guess would cost the job nothing, but the handlers would fail.
+		// A wrong guess would cost the job nothing, but the handlers would fail.
+		guess = l.limit.guess(now, spare) / jobRatio
 	}
-	if l.requests < guess || probeDue && (l.Stalls(now) || l.limit.draining(now)) {
+	if l.requests < guess {
 		return true
 	}
+
 	// Releases may exceed the limit a little, so that they overlap with the next requests. Otherwise all requests would
 	// travel in one batched statement and their releases in the next, and the store would be idle in between.
 	allowed := l.limit.allowed(now, spare)
 	if l.load() >= max(allowed*5/4, minCalls) {
 		return false
 	}
+
 	// Those releases take some of a caller's spare time, so requests get less of it, unless the network alone needs it.
 	forRequests := max(l.limit.callsIn(spare)*3/4, l.limit.callsIn(l.limit.baseline+Slack))
 	if l.requests-l.overtaken >= max(min(allowed, forRequests), minCalls) {
 		return false
 	}
+
 	// Once its batched statements are full, a SQL store queues requests separately from releases, so requests get only
 	// half of the throughput.
 	return l.requests < max(l.limit.callsIn(spare/2), fullCalls)
 }
+
+func (l *Limiter) needsProbes(now time.Time) bool { return l.Stalls(now) || l.limit.draining(now) }
 
 // load returns the number of calls that count against the adaptive limit.
 func (l *Limiter) load() int {
@@ -239,7 +286,10 @@ func (l *Limiter) Waiting() (n int) {
 // responded to an earlier request of theirs, that response is the better explanation, unless the next request has
 // waited here for longer than the target latency.
 func (l *Limiter) KeepsBack(now time.Time, t *Ticket, responded bool) bool {
-	return t.patient.waits() && (!responded || now.Sub(t.patient.since) > l.limit.target())
+	if !t.patient.waits() {
+		return false
+	}
+	return !responded || now.Sub(t.patient.since) > l.limit.target()
 }
 
 // Stalls reports whether no response has arrived for longer than the target latency. That is an outage, not an
@@ -262,14 +312,16 @@ func (l *Limiter) Send(now time.Time) Call {
 	l.requests++
 	l.number++
 	c := l.SendRelease(now)
-	c.request, c.number = true, l.number
+	c.request = true
+	c.number = l.number
 	return c
 }
 
 // SendRelease counts a release as in flight, until [Limiter.End] is called. Such calls never wait here, but they
 // take room from requests. Otherwise a store could grant locks faster than it releases them.
 func (l *Limiter) SendRelease(now time.Time) Call {
-	if l.calls++; l.calls == 1 {
+	l.calls++
+	if l.calls == 1 {
 		l.limit.wake(now)
 	}
 	return Call{sent: now, load: l.calls, first: l.limit.baseline == 0}
@@ -297,23 +349,33 @@ const (
 
 // End records that a call is no longer in flight.
 func (l *Limiter) End(now time.Time, c Call, outcome Outcome) {
-	if l.calls--; c.request {
+	l.calls--
+	if c.request {
 		l.requests--
 	} else if c.cleanup {
 		l.cleanups--
 	}
-	if outcome == Granted || outcome == Abandoned {
-		l.prompt = outcome == Granted && now.Sub(c.sent) <= l.limit.normal()
-	}
-	if outcome == Granted && now.Sub(c.sent) < l.limit.baseline+Slack/2 {
-		l.overtaken = max(l.requests-(l.number-c.number), 0) // all but those that were sent later
-	} else if outcome == Granted {
+
+	switch outcome {
+	case Granted:
+		took := now.Sub(c.sent)
+		l.prompt = took <= l.limit.normal()
 		l.overtaken = 0
+		if took < l.limit.baseline+Slack/2 {
+			sentLater := l.number - c.number
+			l.overtaken = max(l.requests-sentLater, 0)
+		}
+	case Abandoned:
+		l.prompt = false
+	case Refused, Released, Untimed:
 	}
+
 	l.overtaken = min(l.overtaken, l.requests)
+
 	// After a stall or a drain, the measured throughput is too low for a while (see [Limiter.showsOverload]).
 	if l.Stalls(now) || l.limit.draining(now) {
 		l.resumed = now
 	}
+
 	l.limit.observe(now, c, outcome, l.calls)
 }

@@ -49,7 +49,9 @@ func (n Need) queue(from time.Time) int {
 	case left < 2*Slack: // such callers do not fit a busy store (see [limit.spare]), and must not block those who do
 		return limitedQueue
 	default:
-		return min(limitedQueue+(bits.Len64(uint64(left/Slack))+1)/2, Queues-1)
+		doublings := bits.Len64(uint64(left / Slack))
+		quadruplings := (doublings + 1) / 2
+		return min(limitedQueue+quadruplings, Queues-1)
 	}
 }
 
@@ -71,23 +73,29 @@ func (e *entry) waits() bool { return e != nil && e.list != nil }
 // update adapts the entry of ticket t to what its caller needs now.
 func (e *entry) update(now time.Time, t *Ticket, need Need) {
 	if !e.waits() {
-		e.ticket, e.since = t, now
+		e.ticket = t
+		e.since = now
 	}
+
 	e.urgent = need.Urgent
-	if e.from, e.deadline = need.Since, need.Deadline; e.from.Before(e.since) {
+	e.deadline = need.Deadline
+	e.from = need.Since
+	if e.from.Before(e.since) {
 		e.from = e.since
 	}
 }
 
 func (e *entry) moveTo(l *list.List) {
 	e.leave()
-	e.list, e.element = l, l.PushBack(e)
+	e.list = l
+	e.element = l.PushBack(e)
 }
 
 func (e *entry) leave() {
 	if e.waits() {
 		e.list.Remove(e.element)
-		e.list, e.element = nil, nil
+		e.list = nil
+		e.element = nil
 	}
 }
 
@@ -104,10 +112,16 @@ func (e *entry) pressed(now time.Time) bool {
 func (l *Limiter) first(now time.Time, q *queue) *entry {
 	for q.entries.Len() > 0 {
 		e := q.entries.Front().Value.(*entry)
-		if !e.pressed(now) || !now.Before(q.overloaded) && !l.showsOverload(now, q, e) {
+		if !e.pressed(now) {
 			return e
 		}
-		q.overloaded, q.patience = now.Add(e.patience()), e.patience() // Limiter.enqueue extends this if the queue fills up
+		overloaded := now.Before(q.overloaded) || l.showsOverload(now, q, e)
+		if !overloaded {
+			return e
+		}
+
+		q.patience = e.patience()
+		q.overloaded = now.Add(q.patience) // Limiter.enqueue extends this if the queue fills up
 		e.moveTo(&q.aside)
 	}
 	return nil
@@ -119,8 +133,12 @@ func (l *Limiter) first(now time.Time, q *queue) *entry {
 // low.
 func (l *Limiter) showsOverload(now time.Time, q *queue, first *entry) bool {
 	patience := first.patience()
-	tooLong := l.needsMore(q, patience) && !l.Stalls(now) && now.Sub(l.resumed) > patience/4
-	return tooLong || first.deadline.Sub(now) < patience/8
+	if first.deadline.Sub(now) < patience/8 {
+		return true
+	}
+
+	throughputKnown := !l.Stalls(now) && now.Sub(l.resumed) > patience/4
+	return throughputKnown && l.needsMore(q, patience)
 }
 
 // needsMore reports whether the store needs more than d for the entries of a queue. Each entry costs two calls, a
@@ -135,6 +153,11 @@ func (l *Limiter) needsMore(q *queue, d time.Duration) bool {
 // have nothing else to do until the next one.
 func (l *Limiter) Full(now time.Time, queue int) bool {
 	q := &l.queues[queue]
-	return now.Before(q.overloaded) && !l.Stalls(now) && l.needsMore(q, q.patience/8) &&
-		now.Sub(q.entries.Front().Value.(*entry).since) > burstTime
+	overloaded := now.Before(q.overloaded) && !l.Stalls(now)
+	if !overloaded || !l.needsMore(q, q.patience/8) {
+		return false
+	}
+
+	oldest := q.entries.Front().Value.(*entry)
+	return now.Sub(oldest.since) > burstTime
 }

@@ -30,7 +30,9 @@ type responses struct {
 
 func (r responses) latency() time.Duration { return r.took / time.Duration(max(r.count, 1)) }
 
-func (r responses) plus(s responses) responses { return responses{r.count + s.count, r.took + s.took} }
+func (r responses) plus(s responses) responses {
+	return responses{count: r.count + s.count, took: r.took + s.took}
+}
 
 // slowest returns the kind of calls that took the most time in total. They determine the latency of the round. Only a
 // grant waits for the disk, and quick refusals must not hide that. Nor must quick grants hide releases that pile up.
@@ -48,14 +50,16 @@ func (r *round) slowest() responses {
 // add counts a call that has ended. previous is the latency of the round before. It sets a minimum for the length of this
 // round, whose first responses may all be quick releases.
 func (r *round) add(outcome Outcome, took, previous time.Duration) {
-	r.sums[outcome] = r.sums[outcome].plus(responses{1, took})
+	r.sums[outcome] = r.sums[outcome].plus(responses{count: 1, took: took})
 	slowest := r.slowest()
 	if slowest.count < minRound {
 		return
 	}
+
 	// A call that is quicker than the slowest kind counts only in proportion to its latency. If grants take a second and
 	// releases no time, then 100 locks per second need 100 calls in flight, and 200 would wait twice as long.
-	latency, done := slowest.latency(), r.sums[Granted].plus(r.sums[Refused]).plus(r.sums[Released])
+	latency := slowest.latency()
+	done := r.sums[Granted].plus(r.sums[Refused]).plus(r.sums[Released])
 	calls := min(float64(done.count), float64(done.took+r.sums[Abandoned].took)/float64(latency))
 	r.rate = max(calls, 1) / max(r.busy, latency, previous/2).Seconds()
 
