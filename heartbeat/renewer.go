@@ -1,13 +1,11 @@
 package heartbeat
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,7 +14,6 @@ import (
 	"github.com/aaravsoft/leasehold/internal/client/replicas"
 	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
-	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -59,10 +56,10 @@ type Renewer struct {
 	calls     *call.Calls
 	confirmer call.Confirmer // nil if the store has no replicas
 
-	ctx     context.Context // Close cancels it to end the calls in flight
-	cancel  context.CancelFunc
-	running sync.WaitGroup // the goroutines of rounds and of calls
-	flying  atomic.Int64   // the number of calls that are waiting for the store
+	ctx      context.Context // Close cancels it to end the calls in flight
+	cancel   context.CancelFunc
+	running  sync.WaitGroup // the goroutines of rounds and of calls
+	inFlight atomic.Int64   // the number of calls that are waiting for the store
 
 	// The first Add sets these fields, because the timestamp of its entry says which clock to use.
 	clock    *clock.Clock
@@ -79,9 +76,12 @@ type Renewer struct {
 // New returns a renewer for the leases of st. Call [Renewer.Close] when you no longer need it.
 func New(st store.Store) *Renewer {
 	r := &Renewer{
-		calls: call.New(st), confirmer: call.ConfirmerOf(st),
-		plan: planner{random: rand.Float64}, wake: never,
+		calls:     call.New(st),
+		confirmer: call.ConfirmerOf(st),
+		plan:      planner{random: rand.Float64},
+		wake:      never,
 	}
+
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r
 }
@@ -113,23 +113,29 @@ func (r *Renewer) add(l *lease) error {
 	if err := l.entry.validate(); err != nil {
 		return err
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
 		return errClosed
 	}
+
 	if r.clock == nil {
 		r.clock = clock.Of(l.entry.Sent)
 		if r.confirmer != nil {
 			r.replicas = replicas.NewFollower(r.confirmer, r.clock)
 		}
 	}
-	if l.clock = r.clock; r.replicas != nil {
+
+	l.clock = r.clock
+	if r.replicas != nil {
 		l.replicas = r.replicas.Follow(l, l.schedule.interval, l.trust.Span)
 	}
+
 	if r.plan.size == 0 {
 		r.unwatch = r.clock.Watch(l.entry.Margin, r.reschedule)
 	}
+
 	r.plan.add(&l.schedule, l.trust.Confirmed.Boot())
 	if r.plan.wake() < r.wake {
 		r.startDue()
@@ -149,12 +155,21 @@ func (r *Renewer) remove(l *lease) bool {
 	return found
 }
 
+// lose stops renewing a lease and reports its loss, unless the lease has been removed before.
+func (r *Renewer) lose(l *lease, why guard.Reason, err error) {
+	removed := r.remove(l)
+	if removed {
+		l.lose(r.clock.Now(), why, err)
+	}
+}
+
 // drop removes a lease from the plan, and stops the timer after the last one. The caller holds r.mu.
 func (r *Renewer) drop(l *lease) {
 	r.plan.remove(&l.schedule)
 	if l.replicas != nil {
 		l.replicas.Stop()
 	}
+
 	if r.plan.size == 0 {
 		r.wake = never
 		r.timer.Stop()
@@ -183,6 +198,7 @@ func (r *Renewer) Close(ctx context.Context) error {
 		r.drop(s.lease)
 	}
 	r.mu.Unlock()
+
 	r.replicas.Close()
 
 	joined := make(chan struct{})
@@ -194,7 +210,7 @@ func (r *Renewer) Close(ctx context.Context) error {
 	select {
 	case <-joined:
 	case <-ctx.Done():
-		if r.flying.Load() > 0 {
+		if r.inFlight.Load() > 0 {
 			err = context.Cause(ctx)
 		}
 	}
@@ -209,16 +225,19 @@ func (r *Renewer) startDue() {
 	if r.closed {
 		return
 	}
+
 	now := r.clock.Now().Boot()
 	rounds, wake := r.plan.next(now)
 	for _, due := range rounds {
 		r.running.Go(func() { r.run(due) })
 	}
+
 	r.wake = wake
 	switch {
-	case wake == never && r.timer == nil:
 	case wake == never:
-		r.timer.Stop()
+		if r.timer != nil {
+			r.timer.Stop()
+		}
 	case r.timer == nil:
 		r.timer = time.AfterFunc(wake-now, r.fire)
 	default:
@@ -239,14 +258,16 @@ func (r *Renewer) run(due round) {
 	candidates := make([]candidate, 0, len(due))
 	for _, d := range due {
 		l := d.schedule.lease
-		switch left := l.Remaining(); {
-		case l.schedule.gone.Load():
+		left := l.Remaining()
+		switch {
+		case l.schedule.removed.Load():
 		case left > 0:
-			candidates = append(candidates, candidate{d, left})
-		case r.remove(l):
-			l.lose(r.clock.Now(), guard.Unconfirmed, nil)
+			candidates = append(candidates, candidate{dueLease: d, left: left})
+		default:
+			r.lose(l, guard.Unconfirmed, nil)
 		}
 	}
+
 	for _, b := range batches(candidates) {
 		r.running.Go(func() { r.send(b) })
 	}
@@ -254,19 +275,22 @@ func (r *Renewer) run(due round) {
 
 // send makes one call to the store.
 func (r *Renewer) send(b batch) {
-	leases, claims := make([]*lease, 0, len(b.schedules)), make([]store.Claim, 0, len(b.schedules))
+	leases := make([]*lease, 0, len(b.schedules))
+	claims := make([]store.Claim, 0, len(b.schedules))
 	for _, s := range b.schedules {
-		if !s.gone.Load() {
-			leases, claims = append(leases, s.lease), append(claims, s.lease.Claim())
+		if !s.removed.Load() {
+			leases = append(leases, s.lease)
+			claims = append(claims, s.lease.Claim())
 		}
 	}
 	if len(claims) == 0 {
 		return
 	}
+
 	reported := make(chan struct{})
 	defer close(reported)
-	r.flying.Add(1)
-	defer r.flying.Add(-1)
+	r.inFlight.Add(1)
+	defer r.inFlight.Add(-1)
 	sent := r.clock.Now() // The trust window starts before the request is sent, not when the response arrives.
 	results, err := r.calls.Renew(r.ctx, b.timeout, claims, func(results []store.Result, err error) {
 		<-reported // The timeout must be reported before the late response.
@@ -276,6 +300,7 @@ func (r *Renewer) send(b batch) {
 	if errors.Is(err, call.ErrHung) {
 		end = hung
 	}
+
 	r.report(leases, sent, end, results, err)
 }
 
@@ -284,111 +309,40 @@ func (r *Renewer) report(leases []*lease, sent clock.Instant, end callEnd, resul
 	if errors.Is(err, store.ErrLost) { // An error of the whole call proves nothing about any one lease.
 		err = &store.UnavailableError{Op: "renew", Err: call.WithoutClass(err)}
 	}
+
 	if err != nil {
 		results = slices.Repeat([]store.Result{{Err: err}}, len(leases))
 	}
+
 	outcomes := make([]outcome, len(leases))
+
 	// Report the successes first, because a success is worthless once the lease's trust window has ended.
 	for i, l := range leases {
-		if outcomes[i].schedule = &l.schedule; results[i].Err == nil && !l.schedule.gone.Load() {
+		outcomes[i].schedule = &l.schedule
+		if results[i].Err == nil && !l.schedule.removed.Load() {
 			outcomes[i].verdict = renewed
 			l.renewed(sent, results[i].Lease)
 		}
 	}
+
 	for i, l := range leases {
 		switch why := results[i].Err; {
-		case why == nil || l.schedule.gone.Load():
+		case why == nil || l.schedule.removed.Load():
 		case errors.Is(why, store.ErrLost):
-			if r.remove(l) {
-				l.lose(r.clock.Now(), guard.ReasonFor(l.entry.Claim.Owner, results[i].Lease), why)
-			}
+			r.lose(l, guard.ReasonFor(l.entry.Claim.Owner, results[i].Lease), why)
 		case end != late: // A late call was already reported as failed when it timed out.
 			l.Failed(why)
 			outcomes[i].verdict = failed
-			outcomes[i].failure = failure{left: l.Remaining(), after: call.RetryAfter(why), timedOut: errors.Is(err, store.ErrLimit)}
+			outcomes[i].failure = failure{
+				left:     l.Remaining(),
+				after:    call.RetryAfter(why),
+				timedOut: errors.Is(err, store.ErrLimit),
+			}
 		}
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.plan.record(r.clock.Now().Boot(), sent.Boot(), end, outcomes)
 	r.startDue()
-}
-
-// lease is an entry that is being renewed. Its exported methods implement [replicas.Target].
-type lease struct {
-	entry    Entry
-	report   func(guard.Timestamp, error)
-	clock    *clock.Clock
-	replicas *replicas.Lock // nil if the store has no replicas
-	schedule schedule       // guarded by Renewer.mu
-
-	mu    sync.Mutex
-	trust clock.Trust
-}
-
-func newLease(e Entry, report func(guard.Timestamp, error)) *lease {
-	if report == nil {
-		report = func(guard.Timestamp, error) {}
-	}
-	c := e.Claim // Copy the strings, because some web frameworks reuse the memory behind their strings.
-	e.Claim = store.Claim{Name: strings.Clone(c.Name), Owner: strings.Clone(c.Owner), TTL: c.TTL, Metadata: strings.Clone(c.Metadata)}
-	e.Margin = cmp.Or(e.Margin, clock.DefaultMargin(c.TTL))
-	span := c.TTL - e.Margin
-	e.Every = cmp.Or(e.Every, min(c.TTL/3, span/2))
-	l := &lease{entry: e, report: report, trust: clock.Trust{Confirmed: clock.At(e.Sent), Span: span}}
-	l.schedule = schedule{lease: l, interval: min(e.Every, span/2), trust: span} // Half the window is left for jitter and retries.
-	return l
-}
-
-// Claim returns what the next renewal asks for.
-func (l *lease) Claim() store.Claim {
-	c := l.entry.Claim
-	if left := min(time.Until(l.entry.Until), store.MaxHold); left > c.TTL {
-		c.TTL = limits.WholeMillis(left)
-	}
-	return c
-}
-
-// Remaining returns what is left of the trust window.
-func (l *lease) Remaining() time.Duration {
-	if l.entry.Remaining != nil {
-		return l.entry.Remaining()
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.trust.Left(l.clock.Now())
-}
-
-// renewed handles a renewal that the primary has accepted.
-func (l *lease) renewed(sent clock.Instant, row store.Lease) {
-	if l.replicas != nil {
-		l.replicas.Renewed(sent, row.Expires) // The follower calls Confirmed once all replicas show the renewal.
-		return
-	}
-	l.Confirmed(sent)
-}
-
-// Confirmed extends the trust window, and reports the success. If a guard tracks the window, the guard decides whether
-// the success still counts.
-func (l *lease) Confirmed(sent clock.Instant) {
-	l.mu.Lock()
-	grown := l.trust.Extend(l.clock.Now(), sent)
-	l.mu.Unlock()
-	if grown || l.entry.Remaining != nil {
-		l.report(clock.Stamp(l.clock, sent), nil)
-	}
-}
-
-// Failed reports a failed attempt.
-func (l *lease) Failed(err error) { l.report(guard.Timestamp{}, err) }
-
-// lose reports that the lease is lost.
-func (l *lease) lose(now clock.Instant, why guard.Reason, err error) {
-	l.mu.Lock()
-	trust := l.trust
-	l.mu.Unlock()
-	l.Failed(&guard.LostError{
-		Name: l.entry.Claim.Name, Owner: l.entry.Claim.Owner, Reason: why, Err: err,
-		Since: now.Add(min(trust.Left(now), 0)).Time(), LastConfirmed: trust.Confirmed.Time(),
-	})
 }
