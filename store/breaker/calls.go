@@ -26,9 +26,12 @@ func (s *Store) admitClaim(c store.Claim) (t *trial, admitted bool) {
 	if call.IsWitness(c) {
 		return nil, true
 	}
-	if c.Predecessor != "" && handle.KindOf(c.Owner) == handle.Detached {
+
+	handsOffToHandle := c.Predecessor != "" && handle.KindOf(c.Owner) == handle.Detached
+	if handsOffToHandle {
 		return s.admitHeld(), true
 	}
+
 	t = s.admitAcquire()
 	return t, t != nil
 }
@@ -42,6 +45,7 @@ func (s *Store) Read(ctx context.Context, read func() error) error {
 	if t == nil {
 		return s.refusal()
 	}
+
 	t.successCounts = !closed
 	_, err := observe(ctx, t, func() (struct{}, error) { return struct{}{}, read() })
 	return err
@@ -64,7 +68,7 @@ type starter struct {
 }
 
 func (s *Store) newStarter() call.Starter {
-	st := starter{s, call.StarterOf(s.inner)}
+	st := starter{breaker: s, inner: call.StarterOf(s.inner)}
 	return call.Starter{StartAcquire: st.startAcquire, StartRelease: st.startRelease}
 }
 
@@ -74,14 +78,17 @@ func (s starter) startAcquire(c *call.Acquisition) {
 		c.Go(func(context.Context) (store.Lease, error) { return store.Lease{}, s.breaker.refusal() })
 		return
 	}
+
 	if t != nil {
 		c.AddObserver(t)
 	}
+
 	s.inner.StartAcquire(c)
 }
 
 func (s starter) startRelease(c *call.Batch) {
-	if t := s.breaker.admitHeld(); t != nil {
+	t := s.breaker.admitHeld()
+	if t != nil {
 		c.AddObserver(t)
 	}
 	s.inner.StartRelease(c)
@@ -93,8 +100,11 @@ func observe[T any](ctx context.Context, t *trial, f func() (T, error)) (T, erro
 	if t == nil {
 		return f()
 	}
-	defer context.AfterFunc(ctx, func() { t.Observe(ctx.Err(), context.Cause(ctx)) })()
+
+	stop := context.AfterFunc(ctx, func() { t.Observe(ctx.Err(), context.Cause(ctx)) })
+	defer stop()
 	defer t.conclude(errNeutral) // only if f panics, which says nothing about the database
+
 	result, err := f()
 	t.Observe(err, context.Cause(ctx))
 	return result, err

@@ -15,8 +15,8 @@ import (
 type trial struct {
 	store         *Store
 	began         time.Duration // the breaker's age when the call began
-	acquires      bool
-	successCounts bool
+	acquires      bool          // the call is an acquisition
+	successCounts bool          // if false, only a failure counts
 
 	closedPhase *Phase              // the phase in which the call began, if the breaker was closed
 	report      func(verdict error) // otherwise this gives the verdict to gobreaker
@@ -39,19 +39,24 @@ func (s *Store) admit() *trial {
 		t.closedPhase = phase
 		return t
 	}
+
 	report, err := s.cb.Allow()
 	now := time.Now()
 	s.notes.Lock()
 	defer s.notes.Unlock()
-	switch first := s.notes.probe; {
+
+	reportFirst := s.notes.probe
+	probeOverdue := reportFirst != nil && now.Sub(s.notes.probed) >= s.openFor
+	switch {
 	case err == nil:
-		s.notes.probe, s.notes.probed = report, now
+		s.notes.probe = report
+		s.notes.probed = now
 		t.report = report
-	case errors.Is(err, gobreaker.ErrTooManyRequests) && first != nil && now.Sub(s.notes.probed) >= s.openFor:
+	case errors.Is(err, gobreaker.ErrTooManyRequests) && probeOverdue:
 		s.notes.probed = now
 		t.report = func(verdict error) {
 			if verdict == nil {
-				first(nil)
+				reportFirst(nil)
 			}
 		}
 	default:
@@ -63,7 +68,8 @@ func (s *Store) admit() *trial {
 func (s *Store) admitAcquire() *trial {
 	t := s.admit()
 	if t != nil {
-		t.acquires, t.successCounts = true, true
+		t.acquires = true
+		t.successCounts = true
 	}
 	return t
 }
@@ -75,6 +81,7 @@ func (s *Store) admitHeld() *trial {
 	if !closed && !s.lacksProbe() {
 		return nil
 	}
+
 	t := s.admit()
 	if t != nil {
 		t.successCounts = !closed
@@ -105,8 +112,10 @@ func (t *trial) Observe(err, canceled error) {
 // canceled, or nil.
 func verdict(err, canceled error) error {
 	unavailable, _ := errors.AsType[*store.UnavailableError](err)
+	busy := unavailable != nil && unavailable.Busy
+
 	switch {
-	case err == nil, errors.Is(err, store.ErrHeld), errors.Is(err, store.ErrLost), unavailable != nil && unavailable.Busy:
+	case err == nil, errors.Is(err, store.ErrHeld), errors.Is(err, store.ErrLost), busy:
 		return nil
 	case errors.Is(err, store.ErrInvalid), errors.Is(err, store.ErrMisconfigured), call.IsAborted(err):
 		return errNeutral
@@ -120,20 +129,23 @@ func verdict(err, canceled error) error {
 
 // conclude counts the first verdict on the call, and ignores later ones.
 func (t *trial) conclude(verdict error) {
+	alreadyConcluded := t.concluded.Swap(true)
+	if alreadyConcluded {
+		return
+	}
+
 	s := t.store
 	switch {
-	case t.concluded.Swap(true):
-		return
 	case verdict == nil && !t.successCounts:
 		verdict = errNeutral
-	case errors.Is(verdict, store.ErrLimit) && time.Duration(s.responded.Load()) > (t.began+s.age())/2:
-		// The store has responded to other calls during the second half of this one, so it is overloaded, not down.
+	case errors.Is(verdict, store.ErrLimit) && t.othersGotResponses(): // the store is overloaded, not down
 		verdict = errNeutral
 	case verdict != nil && !errors.Is(verdict, errNeutral):
 		s.notes.Lock()
 		s.notes.last = verdict
 		s.notes.Unlock()
 	}
+
 	if t.report != nil {
 		t.report(verdict)
 	} else {
@@ -141,13 +153,30 @@ func (t *trial) conclude(verdict error) {
 	}
 }
 
+// othersGotResponses reports whether the store has responded to an acquisition during the second half of this call.
+func (t *trial) othersGotResponses() bool {
+	responded := time.Duration(t.store.responded.Load())
+	halfway := (t.began + t.store.age()) / 2
+	return responded > halfway
+}
+
 // countWhileClosed gives gobreaker the verdict on a call that began while the breaker was closed. It skips verdicts that
 // would change nothing, so that calls to a healthy store never take gobreaker's mutex.
 func (s *Store) countWhileClosed(began *Phase, verdict error) {
-	if s.phase.Load() != began || errors.Is(verdict, errNeutral) || verdict == nil && !s.failing.CompareAndSwap(true, false) {
+	stale := s.phase.Load() != began
+	if stale || errors.Is(verdict, errNeutral) {
 		return
 	}
-	if report, err := s.cb.Allow(); err == nil {
+
+	if verdict == nil {
+		wasFailing := s.failing.CompareAndSwap(true, false)
+		if !wasFailing {
+			return // there are no failures to reset
+		}
+	}
+
+	report, err := s.cb.Allow()
+	if err == nil {
 		report(verdict)
 	}
 }
