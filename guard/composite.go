@@ -28,18 +28,24 @@ type composite struct {
 // tie makes part a part of the same lock as g. The context of part must derive from that of g, and neither guard may have
 // been returned to a caller yet. The first call must pass g itself as the part. Later calls may run concurrently.
 func (g *Guard) tie(part *Guard) {
-	all, c, j := g.composite, part.control, part.joined
+	c := part.control
+	j := part.joined
+
+	all := g.composite
 	if part == g {
 		all = &composite{}
 	}
-	part.composite, part.isPart = all, true
+	part.composite = all
+	part.isPart = true
 
 	all.mu.Lock()
 	if j == nil {
-		all.own, all.cancels = append(all.own, c), append(all.cancels, c.end)
+		all.own = append(all.own, c)
+		all.cancels = append(all.cancels, c.end)
 		c.composite.Store(all)
 	} else {
-		all.joins, all.cancels = append(all.joins, j), append(all.cancels, j.end)
+		all.joins = append(all.joins, j)
+		all.cancels = append(all.cancels, j.end)
 	}
 	all.mu.Unlock()
 
@@ -71,11 +77,13 @@ func (all *composite) lose(loss *LostError) {
 	if all.lost != nil {
 		return
 	}
+
 	all.lost = loss
 	err := error(loss)
 	for _, c := range all.own {
 		c.shared.PartLoss.Store(&err)
 	}
+
 	all.dependents.lose(loss)
 	for _, cancel := range all.cancels {
 		cancel(loss)
@@ -95,9 +103,11 @@ func (all *composite) loss() *LostError {
 // fail records the first failure of the work in all parts that have their own grant.
 func (all *composite) fail(err error) {
 	all.mu.Lock()
-	own, first := all.own, !all.failed
+	own := all.own
+	first := !all.failed
 	all.failed = true
 	all.mu.Unlock()
+
 	if first {
 		for _, c := range own {
 			c.fail(err)
@@ -119,14 +129,18 @@ func (g *Guard) grantsToFence(tx any) []*Control {
 func (all *composite) fencedByOther(tx any, c *Control) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return all.fencedBy != c && reflect.ValueOf(tx).Comparable() && all.fencedTx == tx
+	if all.fencedBy == c {
+		return false
+	}
+	return reflect.ValueOf(tx).Comparable() && all.fencedTx == tx // == panics for a type that is not comparable
 }
 
 // noteFenced records that the part c has fenced all rows in tx.
 func (all *composite) noteFenced(tx any, c *Control) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	all.fencedTx, all.fencedBy = tx, c
+	all.fencedTx = tx
+	all.fencedBy = c
 }
 
 // dependents are the composite locks with a part that has joined a given outer lock. The outer lock tells them when it
