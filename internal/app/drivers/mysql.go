@@ -40,5 +40,11 @@ var MySQL = &Kind{
 }
 
 func (c Config) mysql() mysql.Config {
-	return mysql.Config{Schema: c.Schema, Table: c.Table, Replicas: c.Replicas, Password: c.Password, MaxConns: c.MaxConns}
+	return mysql.Config{
+		Schema:   c.Schema,
+		Table:    c.Table,
+		Replicas: c.Replicas,
+		Password: c.Password,
+		MaxConns: c.MaxConns,
+	}
 }

@@ -59,17 +59,32 @@ func hasOneHost(u dsn.URL) bool {
 		value, _ := u.Param(key)
 		return cmp.Or(value, os.Getenv("PG"+strings.ToUpper(key)))
 	}
-	files := []string{pgpass.Path(setting("passfile")), setting("servicefile"), setting("sslrootcert"), setting("sslcert"), setting("sslkey")}
+	files := []string{
+		pgpass.Path(setting("passfile")),
+		setting("servicefile"),
+		setting("sslrootcert"),
+		setting("sslcert"),
+		setting("sslkey"),
+	}
 	if !slices.ContainsFunc(files, secret.IsStream) {
 		// ParseConfig fails if a certificate file has a byte order mark.
 		if c, err := pgconn.ParseConfig(u.String()); err == nil {
-			return !slices.ContainsFunc(c.Fallbacks, func(f *pgconn.FallbackConfig) bool { return f.Host != c.Host || f.Port != c.Port })
+			return !slices.ContainsFunc(c.Fallbacks, func(f *pgconn.FallbackConfig) bool {
+				return f.Host != c.Host || f.Port != c.Port
+			})
 		}
 	}
+
 	host, _ := u.Param("host")
 	return !strings.Contains(cmp.Or(u.Host+host, os.Getenv("PGHOST")), ",")
 }
 
 func (c Config) postgres() postgres.Config {
-	return postgres.Config{Schema: c.Schema, Table: c.Table, Replicas: c.Replicas, Password: c.Password, MaxConns: c.MaxConns}
+	return postgres.Config{
+		Schema:   c.Schema,
+		Table:    c.Table,
+		Replicas: c.Replicas,
+		Password: c.Password,
+		MaxConns: c.MaxConns,
+	}
 }

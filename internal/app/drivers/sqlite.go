@@ -17,8 +17,10 @@ var SQLite = &Kind{
 	form: "sqlite:PATH",
 	open: func(address string, cfg Config) (Store, error) {
 		if !reflect.ValueOf(cfg).IsZero() {
-			return nil, fmt.Errorf("%w Config: the address is a file, but Schema, Table, Replicas, PasswordFile and MaxConns are for servers", store.ErrInvalid)
+			return nil, fmt.Errorf("%w Config: the address is a file, "+
+				"but Schema, Table, Replicas, PasswordFile and MaxConns are for servers", store.ErrInvalid)
 		}
+
 		path, err := Path(address)
 		if err != nil {
 			return nil, err
@@ -40,8 +42,10 @@ func pathOn(goos, address string) (string, error) {
 	case goos == "windows" && driveInURL.MatchString(written):
 		written = strings.TrimLeft(written, "/")
 	case strings.HasPrefix(written, "//") && !strings.HasPrefix(written, "///"):
-		return "", fmt.Errorf("%w path: sqlite:PATH takes a path, not //: sqlite:/absolute/path or sqlite:relative/path", store.ErrInvalid)
+		return "", fmt.Errorf("%w path: sqlite:PATH takes a path, not //: "+
+			"sqlite:/absolute/path or sqlite:relative/path", store.ErrInvalid)
 	}
+
 	path, _, err := dsn.Path(written)
 	return path, err
 }

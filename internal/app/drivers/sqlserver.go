@@ -37,7 +37,13 @@ var SQLServer = &Kind{
 }
 
 func (c Config) mssql() mssql.Config {
-	return mssql.Config{Schema: c.Schema, Table: c.Table, Replicas: c.Replicas, Password: c.Password, MaxConns: c.MaxConns}
+	return mssql.Config{
+		Schema:   c.Schema,
+		Table:    c.Table,
+		Replicas: c.Replicas,
+		Password: c.Password,
+		MaxConns: c.MaxConns,
+	}
 }
 
 // usesEntra reports whether a connection string authenticates with Microsoft Entra ID.
@@ -54,6 +60,7 @@ func AsURL(address string) string {
 	if Of(address) != nil || nativeKind(address) != SQLServer {
 		return address
 	}
+
 	config, _ := msdsn.Parse(dsn.Trim(address)) // mssql.Open reports a string that cannot be parsed
 	query := url.Values{}
 	for key, value := range config.Parameters {
@@ -61,13 +68,15 @@ func AsURL(address string) string {
 			query.Set(key, value)
 		}
 	}
+
 	u := url.URL{Scheme: "sqlserver", RawQuery: query.Encode()}
 	u.Host, u.Path, _ = strings.Cut(config.Parameters[msdsn.Server], `\`)
 	if strings.Count(u.Host, ":") > 1 {
 		u.Host = "[" + strings.Trim(u.Host, "[]") + "]"
 	}
 	if port := strings.TrimSpace(config.Parameters[msdsn.Port]); port != "" {
-		u.Host, u.Path = u.Host+":"+port, "" // the driver ignores an instance beside a port
+		u.Host += ":" + port
+		u.Path = "" // the driver ignores an instance beside a port
 	}
 	return u.String()
 }

@@ -66,11 +66,12 @@ type Server interface {
 
 // Config has the settings that the stores on servers have in common. For SQLite it must be zero.
 type Config struct {
-	Schema, Table string
-	Replicas      []string
-	Password      secret.Source
-	MaxConns      int
-	ReadOnly      bool // the caller only reads, so a standby will do
+	Schema   string
+	Table    string
+	Replicas []string
+	Password secret.Source
+	MaxConns int
+	ReadOnly bool // the caller only reads, so a standby will do
 }
 
 // Of returns the kind of database that the scheme of a connection string names, or nil if the scheme is unknown.
@@ -116,12 +117,15 @@ func Open(address string, cfg Config) (Store, error) {
 	case k != nil && !k.isNative(address):
 		return k.openURL(address, cfg)
 	}
+
 	if k := nativeKind(address); k != nil {
 		return k.open(address, cfg)
 	}
+
 	// An unrecognized string must never be treated as a file name, because each machine would then have locks of its
 	// own.
-	return nil, fmt.Errorf("%w address (not shown, it may hold a password): %s; it must be %s", store.ErrInvalid, dsn.WhyNoURL(address), Forms())
+	return nil, fmt.Errorf("%w address (not shown, it may hold a password): %s; it must be %s",
+		store.ErrInvalid, dsn.WhyNoURL(address), Forms())
 }
 
 // nativeKind returns the kind of database whose driver has the format of this string as its own, or nil.
@@ -143,7 +147,8 @@ func (k *Kind) isNative(address string) bool {
 func Said(err error) (message string, login bool) {
 	for _, k := range kinds {
 		if k.said != nil {
-			if message, login = k.said(err); message != "" {
+			message, login = k.said(err)
+			if message != "" {
 				break
 			}
 		}
