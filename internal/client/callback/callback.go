@@ -30,6 +30,7 @@ type Queue struct {
 func (q *Queue) Add(f func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	q.waiting = append(q.waiting, f)
 	if q.idle == nil {
 		q.idle = make(chan struct{})
@@ -49,6 +50,7 @@ func (q *Queue) Wait(ctx context.Context) error {
 	q.mu.Lock()
 	idle := q.idle
 	q.mu.Unlock()
+
 	if idle == nil {
 		return nil
 	}
@@ -67,6 +69,7 @@ func (q *Queue) run() {
 		if v := recover(); v != nil {
 			q.report(v, debug.Stack())
 		}
+
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		if len(q.waiting) > 0 { // A function has panicked or exited, or one was added after the loop had returned.
@@ -76,9 +79,11 @@ func (q *Queue) run() {
 		close(q.idle)
 		q.idle = nil
 	}()
+
 	// Under load, other goroutines are about to add functions too. Let them run first, so that one goroutine serves many
 	// functions instead of starting and exiting for each.
 	runtime.Gosched()
+
 	for {
 		q.mu.Lock()
 		if len(q.waiting) == 0 {
@@ -86,8 +91,10 @@ func (q *Queue) run() {
 			return
 		}
 		f := q.waiting[0]
-		q.waiting[0], q.waiting = nil, q.waiting[1:]
+		q.waiting[0] = nil
+		q.waiting = q.waiting[1:]
 		q.mu.Unlock()
+
 		f()
 	}
 }
@@ -96,6 +103,7 @@ func (q *Queue) run() {
 func (q *Queue) report(value any, stack []byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	f := func() { slog.Error("leasehold: a callback panicked", "err", fmt.Sprint(value), "stack", string(stack)) }
 	if q.Panicked != nil {
 		f = func() {
