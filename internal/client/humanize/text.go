@@ -29,6 +29,7 @@ func Text(s string) string {
 	if utf8.ValidString(s) && !strings.ContainsFunc(s, NeedsEscape) {
 		return s
 	}
+
 	var text strings.Builder
 	for char := range strings.SplitSeq(s, "") {
 		if !utf8.ValidString(char) || strings.ContainsFunc(char, NeedsEscape) {

@@ -23,11 +23,13 @@ func Span(d time.Duration) string {
 	case d < 10*time.Second:
 		return d.Round(100 * time.Millisecond).String()
 	}
+
 	for i, unit := range units[:3] {
 		if d < unit.size {
 			continue
 		}
-		text, finer := fmt.Sprint(int(d/unit.size), unit.name), units[i+1]
+		text := fmt.Sprint(int(d/unit.size), unit.name)
+		finer := units[i+1]
 		if rest := int(d % unit.size / finer.size); rest > 0 {
 			text += fmt.Sprint(rest, finer.name)
 		}
