@@ -42,7 +42,12 @@ func Overdue(held *store.HeldError, hold time.Duration) bool {
 // be told apart if the hold is not longer than the plain lock's TTL. A tenth of the hold is allowed as a tolerance,
 // because instances may compute their holds, for example as the time until the next full hour.
 func ShowsHold(held *store.HeldError, hold time.Duration) bool {
-	return held.Done() || mayBeRunning(held) && held.Lease.Expires.Sub(held.Lease.Acquired) >= hold-hold/10
+	if held.Done() {
+		return true
+	}
+
+	length := held.Lease.Expires.Sub(held.Lease.Acquired)
+	return mayBeRunning(held) && length >= hold-hold/10
 }
 
 // mayBeRunning reports whether the owner in a refusal could be a run that is still working. A job's lock never has a handle.

@@ -24,6 +24,7 @@ type outage struct {
 func (p *pacer) observe(unavailable bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	switch {
 	case unavailable && p.outage == nil:
 		p.outage = &outage{over: make(chan struct{}), turn: make(chan struct{}, 1)}
@@ -38,6 +39,7 @@ func (p *pacer) wait(ctx context.Context) {
 	p.mu.Lock()
 	o := p.outage
 	p.mu.Unlock()
+
 	if o == nil {
 		return
 	}

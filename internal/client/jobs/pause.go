@@ -29,10 +29,18 @@ var holdSuffix = regexp.MustCompile(` \(minimum hold until (\S+)\)$`)
 // AsShown returns a row in the form in which it is displayed. For a pause, it sets Owner to who paused the job,
 // Acquired to when, and Metadata to the note. It returns other rows unchanged.
 func AsShown(l store.Lease) store.Lease {
-	if (&store.HeldError{Lease: l}).Paused() {
-		l.Owner, l.Metadata, _ = strings.Cut(strings.TrimPrefix(holdSuffix.ReplaceAllString(l.Metadata, ""), pausedBy)+" ", "] ")
-		l.Metadata, l.Acquired = strings.TrimSpace(l.Metadata), l.Renewed
+	held := store.HeldError{Lease: l}
+	if !held.Paused() {
+		return l
 	}
+
+	text := holdSuffix.ReplaceAllString(l.Metadata, "")
+	text = strings.TrimPrefix(text, pausedBy)
+	who, note, _ := strings.Cut(text+" ", "] ") // without a note, the stored text ends with the bracket
+
+	l.Owner = who
+	l.Metadata = strings.TrimSpace(note)
+	l.Acquired = l.Renewed
 	return l
 }
 
@@ -42,6 +50,7 @@ func holdEnd(l store.Lease) time.Time {
 	if !IsPause(l) {
 		return l.Expires
 	}
+
 	var end time.Time
 	if found := holdSuffix.FindStringSubmatch(l.Metadata); found != nil {
 		end, _ = time.Parse(time.RFC3339Nano, found[1])
@@ -56,14 +65,21 @@ func holdLeft(l store.Lease) time.Duration {
 
 // Pause is a request to keep a name locked.
 type Pause struct {
-	Name, Instance, Note string
-	For                  time.Duration
-	Slot                 int // see [Run]
+	Name     string
+	Instance string
+	Note     string
+	For      time.Duration
+	Slot     int // see [Run]
 }
 
 func (p Pause) claim() store.Claim {
 	text := strings.TrimSpace(pausedBy + p.Instance + "] " + p.Note)
-	return store.Claim{Name: p.Name, Owner: store.FinishedOwner(store.NewOwner(p.Instance)), TTL: limits.WholeMillis(p.For), Metadata: text}
+	return store.Claim{
+		Name:     p.Name,
+		Owner:    store.FinishedOwner(store.NewOwner(p.Instance)),
+		TTL:      limits.WholeMillis(p.For),
+		Metadata: text,
+	}
 }
 
 // Validate checks the request. Its errors match [store.ErrInvalid].
@@ -74,6 +90,7 @@ func (p Pause) Validate() error {
 	if !utf8.ValidString(p.Note) {
 		return fmt.Errorf("%w note: it must be valid UTF-8", store.ErrInvalid)
 	}
+
 	longest := p.claim()
 	longest.Metadata += fmt.Sprintf(holdFormat, time.RFC3339Nano)
 	return errors.Join(store.ValidateInstance(p.Instance), longest.Validate())
@@ -82,7 +99,8 @@ func (p Pause) Validate() error {
 // pauseOver returns the claim that turns a finished row into the pause c. If the row's minimum hold lasts longer than
 // the pause, the claim lasts until the end of the hold.
 func pauseOver(row store.Lease, c store.Claim) store.Claim {
-	c.Owner, c.Waits = row.Owner, false
+	c.Owner = row.Owner
+	c.Waits = false
 	if rest := holdLeft(row); rest > 0 {
 		c.TTL = max(c.TTL, rest)
 		c.Metadata += fmt.Sprintf(holdFormat, holdEnd(row).UTC().Format(time.RFC3339Nano))

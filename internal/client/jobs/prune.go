@@ -29,6 +29,7 @@ type pruner struct {
 func (p *pruner) add(name string, keep time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if p.jobs == nil {
 		p.jobs = map[string]time.Duration{}
 		p.start(p.run)
@@ -59,8 +60,10 @@ func (p *pruner) run() {
 func (p *pruner) take() map[string]time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	jobs := p.jobs
-	if p.jobs = nil; len(jobs) > 0 {
+	p.jobs = nil
+	if len(jobs) > 0 {
 		p.jobs = map[string]time.Duration{}
 	}
 	return jobs
@@ -73,6 +76,7 @@ func prune(ctx context.Context, st Store, name string, keep time.Duration) error
 	if err != nil {
 		return err
 	}
+
 	kept, old := split(runs)
 	claims := func(runs []Run) (batch []store.Claim) {
 		for _, r := range runs[:min(len(runs), store.MaxBatch)] {
@@ -80,10 +84,13 @@ func prune(ctx context.Context, st Store, name string, keep time.Duration) error
 		}
 		return batch
 	}
+
 	if len(old) > 0 {
 		_, err = st.Release(ctx, claims(old))
 	}
-	if aging := slices.DeleteFunc(kept, func(r Run) bool { return r.row.Left > keep/2 }); err == nil && len(aging) > 0 {
+
+	aging := slices.DeleteFunc(kept, func(r Run) bool { return r.row.Left > keep/2 })
+	if err == nil && len(aging) > 0 {
 		_, err = st.Renew(ctx, claims(aging))
 	}
 	return err
