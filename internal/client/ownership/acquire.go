@@ -35,7 +35,9 @@ const (
 
 func (t *Tracker) classify(lease store.Lease, sent clock.Instant, err error) Result {
 	res := Result{Kind: Fatal, Sent: sent, Lease: lease, Err: err}
-	switch res.Held, _ = errors.AsType[*store.HeldError](err); {
+	res.Held, _ = errors.AsType[*store.HeldError](err)
+
+	switch {
 	case err == nil:
 		res.Kind = Granted
 	case res.Held != nil && res.Held.Lease.Owner == store.BrokenOwner(t.claim.Owner):
@@ -65,8 +67,11 @@ func (t *Tracker) StartAcquire(waits bool, waited time.Duration, done func(Resul
 		}()
 		return cancel
 	}
+
 	claim := t.claim
-	claim.Waits, claim.Waited = waits, waited
+	claim.Waits = waits
+	claim.Waited = waited
+
 	r := t.newRequest(waits)
 	r.done = done
 	return t.calls.StartAcquire(t.limit, claim, r).Cancel
@@ -77,8 +82,10 @@ func (t *Tracker) Acquire(ctx context.Context, waits bool, waited time.Duration)
 	if r := t.pending(); r != nil {
 		return t.await(ctx, r)
 	}
+
 	claim := t.claim
-	claim.Waits, claim.Waited = waits, waited
+	claim.Waits = waits
+	claim.Waited = waited
 	return t.send(ctx, t.limit, claim)
 }
 
@@ -90,7 +97,8 @@ func (t *Tracker) AcquireWithin(ctx context.Context, timeout time.Duration) Resu
 // send sends one Acquire, and waits for its result.
 func (t *Tracker) send(ctx context.Context, timeout time.Duration, claim store.Claim) Result {
 	r := t.newRequest(claim.Waits)
-	return r.finish(t.calls.Acquire(ctx, timeout, claim, r.Late))
+	lease, err := t.calls.Acquire(ctx, timeout, claim, r.Late)
+	return r.finish(lease, err)
 }
 
 // request is one Acquire that was sent to the store. It is the [call.Receiver] of that call.
@@ -104,9 +112,11 @@ type request struct {
 
 func (t *Tracker) newRequest(waits bool) *request {
 	r := &request{tracker: t, waits: waits, sent: t.clk.Now()}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.state, t.last = t.state.on(evAsk), r
+	t.state = t.state.on(evAsk)
+	t.last = r
 	return r
 }
 
@@ -142,6 +152,7 @@ func (r *request) Late(lease store.Lease, err error) {
 	r.mailbox() <- new(t.classify(lease, r.sent, err))
 	owes := t.state.phase == phaseEnded && t.state.owes() // until the ID has ended, running work may depend on the row
 	t.mu.Unlock()
+
 	if t.Late != nil && owes {
 		t.Late()
 	}
@@ -151,6 +162,7 @@ func (r *request) Late(lease store.Lease, err error) {
 func (t *Tracker) pending() *request {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if t.last != nil && t.clk.Now().Since(t.last.sent) >= t.UsefulFor {
 		t.last = nil
 	}
@@ -162,8 +174,10 @@ func (t *Tracker) await(ctx context.Context, r *request) Result {
 	t.mu.Lock()
 	mailbox := r.mailbox()
 	t.mu.Unlock()
+
 	useless := time.NewTimer(min(t.limit, t.UsefulFor-t.clk.Now().Since(r.sent)))
 	defer useless.Stop()
+
 	var why error
 	select {
 	case res := <-mailbox:
@@ -183,6 +197,7 @@ func (t *Tracker) await(ctx context.Context, r *request) Result {
 func (t *Tracker) keep(res Result) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	t.last = nil
 	if res.Kind == Granted {
 		t.last = &request{tracker: t, sent: res.Sent}
@@ -194,10 +209,16 @@ func (t *Tracker) keep(res Result) {
 // held.
 func (t *Tracker) record(r *request, err error) {
 	t.state = t.state.on(acquireOutcome(err))
-	switch held, refused := errors.AsType[*store.HeldError](err); {
-	case refused && held.Next, r.waits && errors.Is(err, store.ErrUnclear):
+
+	held, refused := errors.AsType[*store.HeldError](err)
+	isNext := refused && held.Next
+	mayBeNext := r.waits && errors.Is(err, store.ErrUnclear)
+	// The name's Release would also delete a leftover next-waiter row, but not a set's.
+	grantedInOwnLine := err == nil && t.claim.Line == ""
+	switch {
+	case isNext, mayBeNext:
 		t.state = t.state.on(evNextWaiter)
-	case refused, err == nil && t.claim.Line == "": // the name's Release would also delete a leftover next-waiter row, but not a set's
+	case refused, grantedInOwnLine:
 		t.state = t.state.on(evNoNextWaiter)
 	}
 }

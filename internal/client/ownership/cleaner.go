@@ -56,18 +56,23 @@ func (c *Cleaner) Adopt(t *Tracker, why error) {
 	if !t.Doubtful() {
 		return
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, checked := time.Now(), 0
+
+	now := time.Now()
+	checked := 0
 	for owner, old := range c.orphans {
 		if now.After(old.expires.Add(old.tracker.blocksFor())) {
 			delete(c.orphans, owner)
 		}
-		if checked++; checked == 8 { // only a few at a time, because there can be thousands after an outage
+		checked++
+		if checked == 8 { // only a few at a time, because there can be thousands after an outage
 			break
 		}
 	}
-	c.orphans[t.claim.Owner] = &orphan{t, why, now.Add(t.blocksFor())}
+
+	c.orphans[t.claim.Owner] = &orphan{tracker: t, why: why, expires: now.Add(t.blocksFor())}
 	if t.current().release != settled && !c.repairing {
 		c.repairing = true
 		c.start(c.repair)
@@ -85,6 +90,7 @@ func (c *Cleaner) Clear(ctx context.Context, owner string, within time.Duration)
 	if o == nil {
 		return false
 	}
+
 	err := o.tracker.CleanUp(ctx, within)
 	if err != nil {
 		c.Adopt(o.tracker, err)
@@ -114,8 +120,10 @@ var errNoResponse = errors.New("no response yet")
 func (c *Cleaner) Errors() (errs []error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for _, o := range c.unreleased() {
-		errs = append(errs, fmt.Errorf("%q: the release is not confirmed: %w", o.tracker.claim.Name, cmp.Or(o.why, errNoResponse)))
+		why := cmp.Or(o.why, errNoResponse)
+		errs = append(errs, fmt.Errorf("%q: the release is not confirmed: %w", o.tracker.claim.Name, why))
 	}
 	return errs
 }
@@ -135,14 +143,19 @@ var repairBackoff = backoff.Policy{Min: 2 * time.Second, Max: time.Minute, Facto
 
 // repair retries the releases that have failed, in rounds, until none is left.
 func (c *Cleaner) repair() {
-	for n, last := 0, false; !last; n++ {
+	for n := 0; ; n++ {
 		backoff.Sleep(c.open, repairBackoff.Delay(n))
+
 		c.mu.Lock()
 		left := c.unreleased()
-		last = c.open.Err() != nil || len(left) == 0
+		last := c.open.Err() != nil || len(left) == 0
 		c.repairing = !last // if another release fails from now on, another repair begins
 		c.mu.Unlock()
+
 		c.repeat(left)
+		if last {
+			return
+		}
 	}
 }
 
@@ -175,6 +188,7 @@ func (c *Cleaner) attempt(o *orphan, down *atomic.Bool) {
 	if failed, ok := errors.AsType[*store.UnavailableError](err); !ok || !failed.Busy {
 		down.Store(true)
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	o.why = err

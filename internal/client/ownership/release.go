@@ -21,12 +21,17 @@ import (
 // and for the successor it is just another Acquire with an unknown outcome.
 func (t *Tracker) HandOffTo(successor *Tracker, waited, limit time.Duration) bool {
 	t.on(evEnd)
+
 	claim := successor.claim
-	claim.Predecessor, claim.Waited = t.claim.Owner, waited
-	ctx, leave := context.WithTimeout(context.Background(), limit) // the breaker would count a call timeout as a failure
-	defer leave()
+	claim.Predecessor = t.claim.Owner
+	claim.Waited = waited
+
+	// The limit is a deadline of the context, because the breaker would count a call timeout as a failure.
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
 	res := successor.send(ctx, successor.limit, claim)
 	successor.keep(res)
+
 	switch {
 	case res.Kind == Granted:
 		t.on(evSend, evReleased)
@@ -46,7 +51,8 @@ func (t *Tracker) HandOffTo(successor *Tracker, waited, limit time.Duration) boo
 // If hold is positive, the name stays locked until that much time has passed since the grant, by way of
 // [store.Finisher].
 func (t *Tracker) Release(within, hold time.Duration) (holder string, _ error) {
-	if t.hold = hold; hold > 0 {
+	t.hold = hold
+	if hold > 0 {
 		t.on(evEndAndKeep)
 	} else {
 		t.on(evEnd)
@@ -80,15 +86,20 @@ type (
 // retry makes attempts until the store responds to one of them. The late success of a hung attempt counts too, because
 // the store may just be slow.
 func (t *Tracker) retry(ctx context.Context, within time.Duration, send send) (holder string, _ error) {
-	began, unclear := time.Now(), false
+	began := time.Now()
+	unclear := false
 	var success lateSuccess
 	late := success.record
+
 	limit := t.limit
 	if within > 0 {
 		limit = min(limit, max(within/3, limits.MinRelease)) // leaves time for a new connection after two dead ones
 	}
-	for n, now := 0, began; ; n, now = n+1, time.Now() {
-		end := now.Add(min(cmp.Or(within, limit)-now.Sub(began), limit))
+
+	now := began
+	for n := 0; ; n++ {
+		left := cmp.Or(within, limit) - now.Sub(began)
+		end := now.Add(min(left, limit))
 		holder, err := t.releaseOnce(ctx, end, send, late)
 		if errors.Is(err, store.ErrLost) && t.current().release == clearing {
 			_, _ = t.releaseOnce(ctx, end, send, nil) // if this fails, the cleaner retries it
@@ -97,23 +108,32 @@ func (t *Tracker) retry(ctx context.Context, within time.Duration, send send) (h
 			return holder, err // a retry would not help
 		}
 		unclear = unclear || errors.Is(err, store.ErrUnclear)
-		wait, why := backoff.Jitter(releaseBackoff.Delay(n)), err
+
+		wait := backoff.Jitter(releaseBackoff.Delay(n))
+		why := err
 		if failed, ok := errors.AsType[*store.UnavailableError](err); ok {
-			wait, why = max(wait, failed.RetryAfter), failed.Err
+			wait = max(wait, failed.RetryAfter)
+			why = failed.Err
 		}
+
 		if n == 0 { // from now on, the late success of an earlier attempt ends the wait
 			var stop context.CancelFunc
 			ctx, stop = success.watch(ctx) //nolint:fatcontext // only once
 			defer stop()
 		}
-		again := wait < within-time.Since(began) && backoff.Sleep(ctx, wait)
+		again := wait < within-time.Since(began)
+		if again {
+			again = backoff.Sleep(ctx, wait)
+		}
 		if success.happened() {
 			t.on(evSend, evReleased)
 			return t.claim.Owner, nil
 		}
 		if again {
+			now = time.Now()
 			continue
 		}
+
 		if unclear && !errors.Is(err, store.ErrUnclear) { // an earlier attempt may have deleted the row
 			err = &store.UnavailableError{Op: "release", Unclear: true, Err: call.WithoutClass(why)}
 		}
@@ -132,8 +152,10 @@ type lateSuccess struct {
 func (s *lateSuccess) record(results []store.Result, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if err == nil && results[0].Err == nil {
-		if s.released = true; s.cancel != nil {
+		s.released = true
+		if s.cancel != nil {
 			s.cancel()
 		}
 	}
@@ -143,7 +165,9 @@ func (s *lateSuccess) record(results []store.Result, err error) {
 func (s *lateSuccess) watch(ctx context.Context) (context.Context, context.CancelFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if ctx, s.cancel = context.WithCancel(ctx); s.released {
+
+	ctx, s.cancel = context.WithCancel(ctx)
+	if s.released {
 		s.cancel()
 	}
 	return ctx, s.cancel
@@ -158,13 +182,16 @@ func (s *lateSuccess) happened() bool {
 // releaseOnce sends the statement that the state machine asks for, and reports the result to it. It returns by end.
 func (t *Tracker) releaseOnce(ctx context.Context, end time.Time, send send, late lateFunc) (holder string, err error) {
 	t.on(evBegin)
+
 	// As long as the predecessor has the row, a delayed handoff can still give it to this ID. So a release of this ID is
 	// final only after that of the predecessor.
 	if p := t.Predecessor; p != nil && p.current().release != settled {
-		if _, err := p.releaseOnce(ctx, end, send, nil); err != nil && !errors.Is(err, store.ErrLost) {
+		_, err := p.releaseOnce(ctx, end, send, nil)
+		if err != nil && !errors.Is(err, store.ErrLost) {
 			return holder, err
 		}
 	}
+
 	if err := t.awaitTurn(ctx, end); err != nil {
 		return holder, &store.UnavailableError{Op: "release", Err: err}
 	}
@@ -172,22 +199,29 @@ func (t *Tracker) releaseOnce(ctx context.Context, end time.Time, send send, lat
 	limit := time.Until(end)
 
 	var results []store.Result
-	switch s := t.on(evSend); {
+	s := t.on(evSend)
+	switch {
 	case s.release == finishing:
 		results, err = t.calls.Finish(ctx, limit, t.claim, t.hold, late)
 	case s.release == clearing:
-		results, err = send(ctx, limit, []store.Claim{{Name: t.claim.Name, Owner: store.BrokenOwner(t.claim.Owner)}}, late)
+		broken := store.Claim{Name: t.claim.Name, Owner: store.BrokenOwner(t.claim.Owner)}
+		results, err = send(ctx, limit, []store.Claim{broken}, late)
 	case t.Heir != nil:
 		results, err = t.handOffToHeir(ctx, end, late)
 	case s.nextWaiter:
-		results, err = send(ctx, limit, []store.Claim{t.claim, {Name: t.claim.Place(), Owner: t.claim.Owner}}, late)
+		nextWaiter := store.Claim{Name: t.claim.Place(), Owner: t.claim.Owner}
+		results, err = send(ctx, limit, []store.Claim{t.claim, nextWaiter}, late)
 	default:
 		results, err = send(ctx, limit, []store.Claim{t.claim}, late)
 	}
 	if err == nil {
-		holder, err = results[0].Lease.Owner, results[0].Err
+		holder = results[0].Lease.Owner
+		err = results[0].Err
 	}
-	if outcome := t.releaseOutcome(holder, err); t.on(outcome).succeeded(outcome) {
+
+	outcome := t.releaseOutcome(holder, err)
+	s = t.on(outcome)
+	if s.succeeded(outcome) {
 		return holder, nil
 	}
 	return holder, err
@@ -220,10 +254,12 @@ func (t *Tracker) awaitTurn(ctx context.Context, end time.Time) error {
 	if t.releasing.TryAcquire(1) {
 		return nil
 	}
+
 	limited, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
+	err := t.releasing.Acquire(limited, 1)
 	switch {
-	case t.releasing.Acquire(limited, 1) == nil:
+	case err == nil:
 		return nil
 	case ctx.Err() != nil:
 		return call.ContextError(ctx)

@@ -97,15 +97,19 @@ func (s ownerState) on(e event) ownerState {
 		s.open++
 	case evGranted:
 		s.open--
-		s.row, s.written = true, true
+		s.row = true
+		s.written = true
 	case evRefused:
 		s.open--
 	case evUnclear:
 		s.open--
-		s.row, s.stray, s.written = true, true, true
+		s.row = true
+		s.stray = true
+		s.written = true
 	case evRejected:
 		s.open--
-		s.row, s.stray = true, true
+		s.row = true
+		s.stray = true
 	case evNextWaiter, evNoNextWaiter:
 		s.nextWaiter = e == evNextWaiter
 
@@ -119,12 +123,14 @@ func (s ownerState) on(e event) ownerState {
 			s.phase = phaseLost
 		}
 	case evGone:
-		s.phase, s.row = phaseEnded, false
+		s.phase = phaseEnded
+		s.row = false
 	case evEnd:
 		if s.phase == phaseHeld {
 			s.ending = trusted
 		}
-		s.phase, s.row = phaseEnded, s.owes()
+		s.row = s.owes() // first, because owes counts open Acquires only until the ID has ended
+		s.phase = phaseEnded
 	case evEndAndKeep:
 		s = s.on(evEnd)
 		s.release = finishing
@@ -158,7 +164,8 @@ func (s ownerState) on(e event) ownerState {
 	case evReleaseRejected:
 		// The configuration may be corrected, so this release is retried too. But if the store has also rejected every
 		// Acquire, there is nothing to repair, and repeated logins could lock the account.
-		if s = s.on(evReleaseFailed); !s.written && s.open == 0 {
+		s = s.on(evReleaseFailed)
+		if !s.written && s.open == 0 {
 			s.release = settled
 		}
 	}
@@ -168,7 +175,8 @@ func (s ownerState) on(e event) ownerState {
 // responded ends a release. That includes a Finish: a row that a late Acquire writes afterward protects nothing, so it
 // must be deleted instead of locking the name for another minimum hold.
 func (s ownerState) responded(next release) ownerState {
-	s.release, s.nextWaiter = next, false
+	s.release = next
+	s.nextWaiter = false
 	return s
 }
 
@@ -181,12 +189,16 @@ func (s ownerState) mayHaveRemoved() ownerState {
 
 // succeeded reports whether this outcome of a release means that the row was valid until this ID removed it.
 func (s ownerState) succeeded(outcome event) bool {
-	return outcome == evReleased || outcome == evFoundNone && s.ending == removed
+	removedEarlier := outcome == evFoundNone && s.ending == removed
+	return outcome == evReleased || removedEarlier
 }
 
 // owes reports whether the ID will need a release when it ends. An Acquire without a response may have been applied
 // already.
-func (s ownerState) owes() bool { return s.row || s.phase != phaseEnded && s.open > 0 }
+func (s ownerState) owes() bool {
+	awaitsResponse := s.phase != phaseEnded && s.open > 0
+	return s.row || awaitsResponse
+}
 
 // doubtful reports whether a row of this ID may exist, now or later.
 func (s ownerState) doubtful() bool { return s.row || s.stray || s.open > 0 }

@@ -19,17 +19,23 @@ const beforeAllWaiters = 50 * 365 * 24 * time.Hour
 // A refusal does not say why: the predecessor may be gone, or another session may have locked its row for a moment.
 func (t *Tracker) TakeOver(ctx context.Context, timeout time.Duration, predecessor string) Result {
 	claim := t.claim
-	claim.Predecessor, claim.Waited = predecessor, beforeAllWaiters
+	claim.Predecessor = predecessor
+	claim.Waited = beforeAllWaiters
 	return t.send(ctx, timeout, claim)
 }
 
 // ErrRowChanged means that a statement for the row of a handle had no effect, and that another attempt may succeed.
-var ErrRowChanged error = &store.UnavailableError{Busy: true, Err: errors.New("another session has locked or changed the row")}
+var ErrRowChanged error = &store.UnavailableError{
+	Busy: true,
+	Err:  errors.New("another session has locked or changed the row"),
+}
 
 // handOffToHeir hands the row off to the heir, and returns what a Release of the row would have returned.
 func (t *Tracker) handOffToHeir(ctx context.Context, end time.Time, late lateFunc) ([]store.Result, error) {
 	claim := *t.Heir
-	claim.Predecessor, claim.Waited = t.claim.Owner, beforeAllWaiters
+	claim.Predecessor = t.claim.Owner
+	claim.Waited = beforeAllWaiters
+
 	row, err := t.calls.Acquire(ctx, time.Until(end), claim, func(row store.Lease, err error) {
 		if late != nil {
 			late([]store.Result{{Lease: row}}, err)
@@ -43,6 +49,7 @@ func (t *Tracker) handOffToHeir(ctx context.Context, end time.Time, late lateFun
 	default:
 		t.on(evHandoffUnclear)
 	}
+
 	row, readErr := t.calls.PrimaryRow(ctx, time.Until(end), claim.Name)
 	switch loss := store.Lost(t.claim, row); {
 	case readErr != nil, loss == nil:
@@ -57,7 +64,10 @@ func (t *Tracker) handOffToHeir(ctx context.Context, end time.Time, late lateFun
 // RowMayExplain reports whether it is worth looking at the row after a handoff has failed with err. If a handoff is repeated
 // after it has been applied, a store may refuse it, or report an unknown outcome.
 func RowMayExplain(err error) bool {
-	return errors.Is(err, store.ErrHeld) || errors.Is(err, store.ErrUnclear) && !errors.Is(err, store.ErrLimit)
+	if errors.Is(err, store.ErrHeld) {
+		return true
+	}
+	return errors.Is(err, store.ErrUnclear) && !errors.Is(err, store.ErrLimit)
 }
 
 // blocksFor returns how long the row keeps others waiting if it is not released. A borrowed row returns to its handle by
