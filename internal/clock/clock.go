@@ -68,6 +68,7 @@ func Read() Instant {
 		i.Mono = i.Wall
 		return i
 	}
+
 	// Suspended must be read after the monotonic clock, so that their sum includes a sleep between the two readings.
 	i.Mono = now.Sub(origin)
 	i.Suspended = asleep.at(i, suspendedBounds)
@@ -85,8 +86,9 @@ func isFake(now time.Time) bool {
 // same moment. So a reading that is within [Noise] of the cached value leaves the value unchanged. Otherwise every
 // reading would look like a tiny suspension.
 type suspended struct {
-	last       atomic.Int64
-	mono, wall atomic.Int64 // the readings of the other clocks when last was checked
+	last atomic.Int64
+	mono atomic.Int64 // the monotonic clock when last was checked
+	wall atomic.Int64 // the wall clock at that moment
 }
 
 // Noise is the greatest error of a clock or a timer that is ignored. Real suspensions are far longer, and [MinMargin]
@@ -97,9 +99,12 @@ const Noise = time.Millisecond
 // three system calls, so at asks only if one of those clocks has moved by more than Noise since the last time. A
 // suspension that neither clock shows is therefore noticed up to Noise later.
 func (s *suspended) at(now Instant, bounds func() (low, high time.Duration)) time.Duration {
-	if (now.Mono-time.Duration(s.mono.Load())).Abs() < Noise && (now.Wall-time.Duration(s.wall.Load())).Abs() < Noise {
+	monoMoved := now.Mono - time.Duration(s.mono.Load())
+	wallMoved := now.Wall - time.Duration(s.wall.Load())
+	if monoMoved.Abs() < Noise && wallMoved.Abs() < Noise {
 		return time.Duration(s.last.Load())
 	}
+
 	value := s.read(bounds)
 	s.mono.Store(int64(now.Mono))
 	s.wall.Store(int64(now.Wall))
@@ -110,6 +115,7 @@ func (s *suspended) at(now Instant, bounds func() (low, high time.Duration)) tim
 // the true one can have.
 func (s *suspended) read(bounds func() (low, high time.Duration)) time.Duration {
 	last := s.last.Load() // Load it first, so that a slow reading cannot overwrite a newer one.
+
 	var low, high time.Duration
 	for range 5 { // Wide bounds mean that the thread was preempted between its readings, so try again.
 		low, high = bounds()
@@ -120,6 +126,7 @@ func (s *suspended) read(bounds func() (low, high time.Duration)) time.Duration 
 			break
 		}
 	}
+
 	value := low + (high-low)/2
 	if s.last.CompareAndSwap(last, int64(value)) {
 		return value
@@ -163,28 +170,38 @@ func (c *Clock) Watch(margin time.Duration, jumped func()) (stop func()) {
 	if c == machine && isFake(time.Now()) {
 		return func() {} // Fake time never jumps, and a bubble must not use the shared timer.
 	}
+
 	every := min(max(margin/4, Noise), maxWatch).Truncate(Noise) // Rounding keeps the map of intervals small.
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	switch {
 	case len(c.watchers) == 0:
-		c.base, c.every, c.timer = c.read(), every, time.AfterFunc(every, c.compare)
+		c.base = c.read()
+		c.every = every
+		c.timer = time.AfterFunc(every, c.compare)
 	case every < c.every:
 		c.every = every
 		c.timer.Reset(every)
 	}
 	c.watchers[&jumped] = struct{}{}
 	c.intervals[every]++
+
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if _, watches := c.watchers[&jumped]; !watches {
 			return
 		}
-		if c.intervals[every]--; c.intervals[every] == 0 {
+
+		c.intervals[every]--
+		if c.intervals[every] == 0 {
 			delete(c.intervals, every)
 		}
-		if delete(c.watchers, &jumped); len(c.watchers) == 0 {
+
+		delete(c.watchers, &jumped)
+		if len(c.watchers) == 0 {
 			c.timer.Stop()
 		}
 	}
@@ -194,9 +211,11 @@ func (c *Clock) Watch(margin time.Duration, jumped func()) (stop func()) {
 func (c *Clock) compare() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if len(c.watchers) == 0 {
 		return
 	}
+
 	now := c.read()
 	slept := now.Suspended - c.base.Suspended
 	stepped := (now.Wall - c.base.Wall) - (now.Mono - c.base.Mono) - slept
@@ -206,6 +225,7 @@ func (c *Clock) compare() {
 			go (*jumped)() // A watcher that blocks must not delay the cancellation of another guard.
 		}
 	}
+
 	c.every = slices.Min(slices.Collect(maps.Keys(c.intervals)))
 	c.timer.Reset(c.every)
 }
@@ -269,9 +289,13 @@ func (t *Trust) Left(now Instant) time.Duration { return now.Until(t.End()) }
 // trust window. A window that has ended stays ended, because the work may already have been told to stop. Extend also
 // ignores a request that is older than the last successful one, or whose instant is in the future.
 func (t *Trust) Extend(now, sent Instant) bool {
-	if t.Left(now) <= 0 || sent.Mono > now.Mono || sent.Boot() <= t.Confirmed.Boot() {
+	ended := t.Left(now) <= 0
+	inFuture := sent.Mono > now.Mono
+	outdated := sent.Boot() <= t.Confirmed.Boot()
+	if ended || inFuture || outdated {
 		return false
 	}
+
 	t.Confirmed = sent
 	return true
 }
