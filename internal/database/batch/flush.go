@@ -18,6 +18,7 @@ const longestLoss = time.Minute
 // because the log is written in order: a later grant of the name cannot survive unless the release does too.
 func NeedsFlush(claims []store.Claim) bool {
 	return slices.ContainsFunc(claims, func(c store.Claim) bool {
-		return (c.TTL <= 0 || c.TTL > longestLoss) && !store.IsPlace(c.Name)
+		mayLastLong := c.TTL <= 0 || c.TTL > longestLoss
+		return mayLastLong && !store.IsPlace(c.Name)
 	})
 }

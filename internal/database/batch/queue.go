@@ -97,7 +97,11 @@ func (e *entry[R, A]) canceled() bool {
 // cannot overtake it in the queue.
 func (q *Queue[R, A]) Do(ctx context.Context, request R) (response A, err error) {
 	e := &entry[R, A]{request: request, blocked: &blocked{canceled: ctx.Done(), wake: make(chan struct{})}}
-	e.done = func(a A, failure error) { response, err = a, failure }
+	e.done = func(a A, failure error) {
+		response = a
+		err = failure
+	}
+
 	q.add(e)
 	select {
 	case <-e.blocked.wake:
@@ -107,7 +111,8 @@ func (q *Queue[R, A]) Do(ctx context.Context, request R) (response A, err error)
 		}
 		<-e.blocked.wake
 	}
-	if e.started.IsZero() {
+
+	if e.started.IsZero() { // another sender has carried the request
 		return response, withContextError(err, ctx.Err())
 	}
 	q.send(ctx, e)
@@ -135,6 +140,7 @@ func (q *Queue[R, A]) BackOff(take func() []R) {
 	q.mu.Lock()
 	q.resume = time.Now().Add(loginPause)
 	q.mu.Unlock()
+
 	take()
 }
 
@@ -159,6 +165,7 @@ func (q *Queue[R, A]) add(e *entry[R, A]) {
 func (q *Queue[R, A]) leave(e *entry[R, A]) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	if e.element == nil {
 		return false
 	}
@@ -189,16 +196,20 @@ func (q *Queue[R, A]) admit(arrived *entry[R, A]) {
 				return
 			}
 		}
+
 		e := q.waiting.Front().Value.(*entry[R, A])
 		q.remove(e)
-		e.started, e.yields = time.Now(), e != arrived || q.carried > 1
+		e.started = time.Now()
+		e.yields = e != arrived || q.carried > 1
 		q.senders = append(q.senders, e)
+
 		if e.blocked != nil {
 			close(e.blocked.wake)
 		} else {
 			go func() { q.send(e.call.Context(), e) }()
 		}
 	}
+
 	if q.timer != nil {
 		q.timer.Stop()
 	}
@@ -215,15 +226,21 @@ func (q *Queue[R, A]) hasRoom() bool {
 	if len(q.senders) == 0 {
 		return true
 	}
+
 	newest := q.senders[len(q.senders)-1].taken
-	return len(q.senders) < q.Slots && newest > 0 && q.waiting.Len() >= max(newest, q.carried)/2
+	slotFree := len(q.senders) < q.Slots
+	newestHasConnection := newest > 0
+	largeEnough := q.waiting.Len() >= max(newest, q.carried)/2
+	return slotFree && newestHasConnection && largeEnough
 }
 
 // overdue returns the moment at which even the newest statement in flight has taken too long. Each statement beyond
 // Slots doubles the allowed time, so that a slow server does not get a storm of new connections.
 func (q *Queue[R, A]) overdue() time.Time {
-	allowed := max(q.Overdue, 4*q.latest) << min(max(len(q.senders)-q.Slots, 0), 5)
-	return q.senders[len(q.senders)-1].started.Add(min(allowed, 20*q.Overdue))
+	beyondSlots := max(len(q.senders)-q.Slots, 0)
+	allowed := max(q.Overdue, 4*q.latest) << min(beyondSlots, 5)
+	newest := q.senders[len(q.senders)-1]
+	return newest.started.Add(min(allowed, 20*q.Overdue))
 }
 
 func (q *Queue[R, A]) admitAfter(wait time.Duration) {

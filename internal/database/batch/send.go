@@ -21,6 +21,7 @@ func (q *Queue[R, A]) send(ctx context.Context, sender *entry[R, A]) {
 	if sender.yields {
 		runtime.Gosched()
 	}
+
 	var others []*entry[R, A]
 	var requests []R
 	var responses []A
@@ -32,6 +33,7 @@ func (q *Queue[R, A]) send(ctx context.Context, sender *entry[R, A]) {
 			senderErr = call.Aborted(q.Op, recover())
 		}
 		q.retire(sender, othersErr == nil)
+
 		var none A
 		for i, e := range others {
 			if othersErr == nil {
@@ -43,19 +45,22 @@ func (q *Queue[R, A]) send(ctx context.Context, sender *entry[R, A]) {
 				close(e.blocked.wake)
 			}
 		}
+
 		if othersErr == nil {
 			sender.done(responses[0], nil)
 		} else {
 			sender.done(none, senderErr)
 		}
 	}()
+
 	responses, senderErr = q.Send(ctx, func() []R {
 		if requests == nil {
 			others, requests = q.take(sender)
 		}
 		return requests
 	})
-	othersErr, returned = nil, true
+	othersErr = nil
+	returned = true
 	if senderErr != nil {
 		othersErr = withoutContextError(senderErr, ctx.Err())
 	}
@@ -66,9 +71,10 @@ func (q *Queue[R, A]) send(ctx context.Context, sender *entry[R, A]) {
 func (q *Queue[R, A]) take(sender *entry[R, A]) (others []*entry[R, A], requests []R) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	most := min(1+q.waiting.Len(), store.MaxBatch)
 	keys := make(map[string]bool, most)
-	isNew := func(r R) bool {
+	reserveKey := func(r R) (wasFree bool) {
 		if q.Key == nil {
 			return true
 		}
@@ -76,16 +82,27 @@ func (q *Queue[R, A]) take(sender *entry[R, A]) (others []*entry[R, A], requests
 		keys[q.Key(r)] = true
 		return len(keys) > before
 	}
-	isNew(sender.request)
-	others, requests = make([]*entry[R, A], 0, most-1), append(make([]R, 0, most), sender.request)
+
+	reserveKey(sender.request)
+	others = make([]*entry[R, A], 0, most-1)
+	requests = make([]R, 0, most)
+	requests = append(requests, sender.request)
+
 	for next := q.waiting.Front(); next != nil && len(requests) < most; {
 		e := next.Value.(*entry[R, A])
 		next = next.Next()
-		if !e.canceled() && isNew(e.request) {
+		if e.canceled() {
+			continue
+		}
+
+		wasFree := reserveKey(e.request)
+		if wasFree {
 			q.remove(e)
-			others, requests = append(others, e), append(requests, e.request)
+			others = append(others, e)
+			requests = append(requests, e.request)
 		}
 	}
+
 	sender.taken = len(requests)
 	q.admit(nil)
 	return others, requests
@@ -95,8 +112,10 @@ func (q *Queue[R, A]) take(sender *entry[R, A]) (others []*entry[R, A], requests
 func (q *Queue[R, A]) retire(sender *entry[R, A], succeeded bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	if succeeded {
-		q.latest, q.carried = time.Since(sender.started), sender.taken
+		q.latest = time.Since(sender.started)
+		q.carried = sender.taken
 	}
 	q.senders = slices.DeleteFunc(q.senders, func(e *entry[R, A]) bool { return e == sender })
 	q.admit(nil)
@@ -109,9 +128,11 @@ func withoutContextError(err, canceled error) error {
 	if !ok {
 		return err
 	}
+
 	own := *unavailable
 	if canceled != nil && errors.Is(err, canceled) {
-		own.Err = fmt.Errorf("the call that sent the batched statement: %v", own.Err) //nolint:errorlint // hiding it is the purpose
+		//nolint:errorlint // hiding it is the purpose
+		own.Err = fmt.Errorf("the call that sent the batched statement: %v", own.Err)
 	}
 	return &own
 }
@@ -123,6 +144,7 @@ func withContextError(err, canceled error) error {
 	if !ok {
 		return err
 	}
+
 	own := *unavailable
 	if canceled != nil {
 		own.Err = fmt.Errorf("%w: %w", canceled, own.Err)

@@ -14,7 +14,9 @@ import (
 func NewStarter(st store.Store, startAcquire func(*call.Acquisition), startRelease func(*call.Batch)) call.Starter {
 	return call.Starter{
 		StartAcquire: func(c *call.Acquisition) {
-			if claim := &c.Claims[0]; claim.Predecessor == "" && !IsPoll(*claim) && claim.Validate() == nil {
+			claim := &c.Claims[0]
+			firstAttempt := claim.Predecessor == "" && !IsPoll(*claim)
+			if firstAttempt && claim.Validate() == nil {
 				startAcquire(c)
 			} else {
 				call.RunAcquire(c, st)
@@ -33,13 +35,16 @@ func NewStarter(st store.Store, startAcquire func(*call.Acquisition), startRelea
 // Resume continues a call whose first statement has not succeeded outright. resume gets the outcome of that statement on a
 // new goroutine, so it may send further ones. A store's blocking method continues with the same function, so that both ways
 // into the store have the same results.
-func Resume[A, T any](c *call.Call[T], resume func(context.Context, store.Claim, A, error) (T, error), response A, err error) {
+func Resume[A, T any](
+	c *call.Call[T], resume func(context.Context, store.Claim, A, error) (T, error), response A, err error,
+) {
 	c.Go(func(ctx context.Context) (T, error) { return resume(ctx, c.Claims[0], response, err) })
 }
 
 // EndAcquire ends an Acquire that never needs a second statement. err is the error of the whole statement.
 func EndAcquire(c *call.Acquisition, r store.Result, err error) {
-	if err = cmp.Or(err, r.Err); err != nil {
+	err = cmp.Or(err, r.Err)
+	if err != nil {
 		c.Fail(err)
 	} else {
 		c.Succeed(r.Lease)
