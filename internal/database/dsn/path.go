@@ -22,10 +22,16 @@ var neverPaths = forms{
 // already exists.
 var unlikelyPaths = forms{
 	{regexp.MustCompile("^[\"'`“‘]|[\"'`”’]$"), "it has quotes around it"},
-	{regexp.MustCompile(`(?i)^([\w+.-]{2,}://|(jdbc|odbc|file|sqlite3?|sqlite\+\w+):)`), "it begins with a scheme, like a URL"},
+	{
+		regexp.MustCompile(`(?i)^([\w+.-]{2,}://|(jdbc|odbc|file|sqlite3?|sqlite\+\w+):)`),
+		"it begins with a scheme, like a URL",
+	},
 	{regexp.MustCompile(`^/+:memory:`), "it is how other programs name a database in memory"},
 	{regexp.MustCompile(`\?\w+=|\.\w+\?\w*$`), "it has parameters after a ?"},
-	{regexp.MustCompile(`(?i)^(data ?source|filename|uri|database|dbname|host|server|driver)\s*=|;[\w ]+=|;$`), "it has key=value or a ; like a connection string"},
+	{
+		regexp.MustCompile(`(?i)^(data ?source|filename|uri|database|dbname|host|server|driver)\s*=|;[\w ]+=|;$`),
+		"it has key=value or a ; like a connection string",
+	},
 	{regexp.MustCompile(`\.\w+\s+#`), "it ends with a comment"},
 	{regexp.MustCompile(`\$[{(]\w+[})]|^\$[A-Z_]+$|^%\w+%|^~/`), "it has a variable or a ~ that no shell has replaced"},
 }
@@ -38,15 +44,18 @@ func Path(written string) (path string, warnings Warnings, err error) {
 		return "", nil, fmt.Errorf("%w path: %s", store.ErrInvalid, problem)
 	}
 	if path != written && isOtherFile(written, path) {
-		return "", nil, fmt.Errorf("%w path: it has white space around it, and other programs may have their locks in %q or in %q: "+
+		return "", nil, fmt.Errorf("%w path: it has white space around it, "+
+			"and other programs may have their locks in %q or in %q: "+
 			"stop those that use the first file, delete it, and correct the path", store.ErrInvalid, written, path)
 	}
+
 	problem := unlikelyPaths.problem(path)
 	if problem == "" {
 		return path, nil, nil
 	}
 	if _, err := os.Stat(path); err != nil {
-		return "", nil, fmt.Errorf("%w path (not shown, it may hold a password): %s; give a plain path, such as /var/lib/app/locks.db "+
+		return "", nil, fmt.Errorf("%w path (not shown, it may hold a password): %s; "+
+			"give a plain path, such as /var/lib/app/locks.db "+
 			"(if this is the name of the file, create it first)", store.ErrInvalid, problem)
 	}
 	return path, Warnings{Warning("the whole path is the name of the file, although "+problem,

@@ -25,7 +25,8 @@ type URL struct {
 	unread []string // the parts of the query that the driver drops, as written
 }
 
-const encodePassword = "percent-encode special characters in the user and the password (@ %40, / %2F, ? %3F, # %23, % %25, & %26, ; %3B, \\ %5C)"
+const encodePassword = "percent-encode special characters in the user and the password " +
+	"(@ %40, / %2F, ? %3F, # %23, % %25, & %26, ; %3B, \\ %5C)"
 
 // ParseURL parses a URL for the dialect's driver. It is stricter than the driver wherever part of a password could end
 // up in the host, the path or a parameter, because the driver's errors would then show it.
@@ -37,12 +38,14 @@ func (d *Dialect) ParseURL(address string) (URL, error) {
 	if strings.ContainsFunc(address, unicode.IsControl) {
 		return URL{}, d.Refuse("it has a line end or another control character in it: write it on one line")
 	}
+
 	scheme, rest, _ := strings.Cut(address, "://")
 	u := URL{Dialect: d, scheme: scheme}
 	login, place, query := d.split(rest)
 	if strings.Contains(login+place, ":") && d.spilled(place, query) {
 		return URL{}, d.Refuse("there is an @ after the host: write it as %%40, or %s", encodePassword)
 	}
+
 	if err := u.setPlace(place); err != nil {
 		return URL{}, err
 	}
@@ -62,11 +65,14 @@ func (d *Dialect) split(rest string) (login, place, query string) {
 	if before, after, found := strings.Cut(authority, "?"); found {
 		key, _, assigns := strings.Cut(after, "=")
 		at := strings.Index(authority, "@")
-		if d.libpq && at > len(before) && strings.Contains(before, ":") && (!assigns || !d.familiar(key)) {
+		insidePassword := at > len(before) && strings.Contains(before, ":")
+		beginsQuery := assigns && d.familiar(key)
+		if d.libpq && insidePassword && !beginsQuery {
 			before = authority[:at+1] // libpq allows a ? in the password
 		}
 		authority = before
 	}
+
 	login = authority[:strings.LastIndex(authority, "@")+1]
 	place, query, _ = strings.Cut(rest[len(login):], "?")
 	return login, place, query
@@ -78,12 +84,14 @@ func (d *Dialect) spilled(place, query string) bool {
 	if strings.Contains(place, "@") {
 		return true
 	}
+
 	isQuery := false // a familiar parameter shows that this is the real query, whose values may have an @
 	for pair := range strings.SplitSeq(query, "&") {
 		raw, value, _ := strings.Cut(pair, "=")
 		key, _ := d.unescape(raw)
 		isQuery = isQuery || d.familiar(key)
-		if strings.Contains(raw, "@") || !isQuery && strings.Contains(value, "@") {
+		suspectValue := !isQuery && strings.Contains(value, "@")
+		if strings.Contains(raw, "@") || suspectValue {
 			return true
 		}
 	}
@@ -95,16 +103,25 @@ func (u *URL) setLogin(login string) error {
 	if login == "" {
 		return nil
 	}
+
 	d := u.Dialect
-	if name, _, _ := strings.Cut(login, ":"); slices.ContainsFunc(assigned(login), matters) && (d.netURL && strings.Contains(login, ";") || strings.Contains(name, "=")) {
+	beforeColon, _, _ := strings.Cut(login, ":")
+	hasSeparator := d.netURL && strings.Contains(login, ";")
+	looksLikeParams := hasSeparator || strings.Contains(beforeColon, "=")
+	if looksLikeParams && slices.ContainsFunc(assigned(login), matters) {
 		return d.Refuse(misplacedParams) // for example, HOST;user=a@b
 	}
+
 	rawName, rawSecret, hasSecret := strings.Cut(strings.TrimSuffix(login, "@"), ":")
 	name, nameErr := url.PathUnescape(d.trimPart(rawName))
 	secret, secretErr := url.PathUnescape(d.trimPart(rawSecret))
-	if _, err := url.Parse("//" + login + "host"); nameErr != nil || secretErr != nil || d.netURL && (err != nil || strings.Contains(login, "#")) {
+	_, urlErr := url.Parse("//" + login + "host")
+	breaksURL := urlErr != nil || strings.Contains(login, "#")
+	driverMisreads := d.netURL && breaksURL
+	if nameErr != nil || secretErr != nil || driverMisreads {
 		return d.Refuse("the login cannot be read: %s", encodePassword)
 	}
+
 	u.Login = url.User(name)
 	if hasSecret {
 		u.Login = url.UserPassword(name, secret)
@@ -120,7 +137,9 @@ var hostAndPort = regexp.MustCompile(`^(\[[^\]]+\]|[^:\[\]]*)(:\d*)?$`)
 func (u *URL) setPlace(place string) (err error) {
 	d := u.Dialect
 	hosts, path, slash := strings.Cut(place, "/")
-	u.Host, u.EmptyPath = d.trimPart(hosts), d.pathIsDatabase && slash && d.trimPart(path) == ""
+	u.Host = d.trimPart(hosts)
+	u.EmptyPath = d.pathIsDatabase && slash && d.trimPart(path) == ""
+
 	switch problem := d.wrongPlaces.problem(place); {
 	case strings.ContainsAny(hosts, ";&=") || slices.ContainsFunc(assigned(path), d.familiar):
 		return d.Refuse(misplacedParams)
@@ -134,7 +153,9 @@ func (u *URL) setPlace(place string) (err error) {
 			return d.Refuse("its port is not a number, or the @HOST is missing; an IPv6 address needs [ ]")
 		}
 	}
-	if u.Path, err = url.PathUnescape(d.trimPart(path)); err != nil {
+
+	u.Path, err = url.PathUnescape(d.trimPart(path))
+	if err != nil {
 		return d.Refuse("its path has a %% that encodes nothing: write it as %%25")
 	}
 	return nil
@@ -154,15 +175,18 @@ func (u URL) String() string {
 	if u.Login != nil {
 		s += u.Login.String() + "@"
 	}
+
 	s += u.Host
 	if u.Path != "" || u.EmptyPath {
 		s += "/" + strings.NewReplacer("@", "%40", "=", "%3D").Replace(url.PathEscape(u.Path))
 	}
+
 	var pairs []string
 	for _, p := range u.Params {
 		pairs = append(pairs, u.Dialect.escape(p.Key)+"="+u.Dialect.escape(p.Value))
 	}
-	if pairs = append(pairs, u.unread...); len(pairs) > 0 {
+	pairs = append(pairs, u.unread...)
+	if len(pairs) > 0 {
 		s += "?" + strings.Join(pairs, "&")
 	}
 	return s
@@ -199,6 +223,11 @@ func (u URL) NamesServer() bool {
 	if u.Host != "" && u.Host[0] != ':' {
 		return true
 	}
-	return slices.ContainsFunc(u.Dialect.serverKeys, func(key string) bool { value, _ := u.Param(key); return value != "" }) ||
-		slices.ContainsFunc(u.Dialect.serverVars, func(name string) bool { return os.Getenv(name) != "" })
+
+	inURL := slices.ContainsFunc(u.Dialect.serverKeys, func(key string) bool {
+		value, _ := u.Param(key)
+		return value != ""
+	})
+	inEnvironment := slices.ContainsFunc(u.Dialect.serverVars, func(name string) bool { return os.Getenv(name) != "" })
+	return inURL || inEnvironment
 }
