@@ -41,11 +41,14 @@ func Read(ctx context.Context, path string) (string, error) {
 	if len(raw) > maxSize {
 		return "", fmt.Errorf("%q has more than %d KiB: name a file that holds only the password", path, maxSize>>10)
 	}
+
 	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), raw)
 	if err != nil || bytes.IndexByte(text, 0) >= 0 {
 		return "", fmt.Errorf("%q has NUL bytes: save it as UTF-8", path)
 	}
-	if text = outerLines.ReplaceAll(text, nil); len(text) == 0 {
+
+	text = outerLines.ReplaceAll(text, nil)
+	if len(text) == 0 {
 		return "", fmt.Errorf("%q is empty", path)
 	}
 	return string(text), nil
@@ -64,6 +67,7 @@ func readLimited(ctx context.Context, path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
@@ -71,11 +75,14 @@ func readLimited(ctx context.Context, path string) ([]byte, error) {
 	// A named pipe without a writer looks empty, so it is polled for a while. The pipes that a shell creates,
 	// /dev/stdin and /dev/fd/N, have their writer from the start, so an empty one will stay empty.
 	writerMayCome := info.Mode()&fs.ModeNamedPipe != 0 && !strings.HasPrefix(path, "/dev/fd/") && path != "/dev/stdin"
-	defer context.AfterFunc(ctx, func() { _ = f.SetReadDeadline(time.Unix(1, 0)) })()
+
+	stop := context.AfterFunc(ctx, func() { _ = f.SetReadDeadline(time.Unix(1, 0)) })
+	defer stop()
 
 	var text bytes.Buffer
 	limited := io.LimitReader(f, maxSize+1)
-	for began := time.Now(); ; {
+	began := time.Now()
+	for {
 		_, err := text.ReadFrom(limited)
 		switch {
 		// On macOS, a read of a named pipe returns EAGAIN instead of waiting.
@@ -85,6 +92,7 @@ func readLimited(ctx context.Context, path string) ([]byte, error) {
 		case time.Since(began) >= writerLimit:
 			return nil, fmt.Errorf("it is a pipe, and no program has written to it within %v", writerLimit)
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil, fmt.Errorf("it is a pipe or a device, and the password has not come in time: %w", ctx.Err())

@@ -27,11 +27,14 @@ func Resolve(password *Source, file *string) error {
 	if *password != nil {
 		return fmt.Errorf("%w Config: set Password or PasswordFile, not both", store.ErrInvalid)
 	}
+
 	source, err := File(context.Background(), *file)
 	if err != nil {
 		return fmt.Errorf("%w PasswordFile: %w", store.ErrInvalid, err)
 	}
-	*password, *file = source, ""
+
+	*password = source
+	*file = ""
 	return nil
 }
 
@@ -43,7 +46,9 @@ func Ask(ctx context.Context, source Source) (password string, err error) {
 			err = fmt.Errorf("the function Config.Password panicked: %v", v)
 		}
 	}()
-	if password, err = source(ctx); err != nil {
+
+	password, err = source(ctx)
+	if err != nil {
 		return "", fmt.Errorf("the function Config.Password failed: %w", err)
 	}
 	return password, nil
@@ -67,6 +72,7 @@ func File(ctx context.Context, path string) (Source, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var last atomic.Pointer[string]
 	last.Store(&first)
 	return func(ctx context.Context) (string, error) {
