@@ -42,6 +42,7 @@ func Password(ctx context.Context, path string, c *pgconn.Config) string {
 	if c.Password != "" {
 		return c.Password
 	}
+
 	text, err := secret.Read(ctx, path)
 	if err != nil {
 		return ""
@@ -50,6 +51,7 @@ func Password(ctx context.Context, path string, c *pgconn.Config) string {
 	if err != nil {
 		return ""
 	}
+
 	find := func(host string) string {
 		return entries.FindPassword(host, strconv.Itoa(int(c.Port)), c.Database, c.User)
 	}
