@@ -14,8 +14,11 @@ import (
 
 // Session describes a session on the server. Fields that this user is not allowed to see are empty.
 type Session struct {
-	ID                         int
-	User, Program, Host, State string
+	ID      int
+	User    string
+	Program string
+	Host    string
+	State   string
 }
 
 func (s Session) String() string {
@@ -49,11 +52,13 @@ func (e *BlockedError) found() string {
 	if e.Name != "" {
 		what = strconv.Quote(e.Name)
 	}
+
 	var who []string
 	for _, s := range e.Sessions {
 		who = append(who, s.String())
 	}
 	sessions := cmp.Or(strings.Join(who, " or "), "another session")
+
 	if e.Advice != "" {
 		return what + " is blocked by a lock of " + sessions
 	}
@@ -65,18 +70,25 @@ func (e *BlockedError) found() string {
 }
 
 func (e *BlockedError) remedy() string {
-	wait, end := "let its program end the transaction, or ", "roll it back with "
+	wait := "let its program end the transaction, or "
+	end := "roll it back with "
 	if e.Advice != "" {
-		wait, end = e.Advice+"; wait for its end, or ", "end it with "
+		wait = e.Advice + "; wait for its end, or "
+		end = "end it with "
 	}
+
 	if e.Waiter != nil {
-		return "end the waiting session with " + strings.ReplaceAll(e.Kill, "{id}", strconv.Itoa(e.Waiter.ID)) + ", and give such work a lock timeout"
+		return "end the waiting session with " + e.kill(strconv.Itoa(e.Waiter.ID)) +
+			", and give such work a lock timeout"
 	}
 	if len(e.Sessions) == 1 {
-		return wait + end + strings.ReplaceAll(e.Kill, "{id}", strconv.Itoa(e.Sessions[0].ID))
+		return wait + end + e.kill(strconv.Itoa(e.Sessions[0].ID))
 	}
-	return wait + "find the session in " + e.Find + " and " + end + strings.ReplaceAll(e.Kill, "{id}", "ID")
+	return wait + "find the session in " + e.Find + " and " + end + e.kill("ID")
 }
+
+// kill returns the statement that ends a session.
+func (e *BlockedError) kill(id string) string { return strings.ReplaceAll(e.Kill, "{id}", id) }
 
 // BlockFinder looks for a session that blocks the row of a name. If name is "", it checks all expired rows. It returns
 // nil if nothing is blocked.
@@ -113,17 +125,21 @@ func (find BlockFinder) Explain(ctx context.Context, name string, timeout error)
 	if !ok {
 		return timeout
 	}
+
 	limit := 5 * time.Second
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)/2)
 	}
 	ctx, cancel := context.WithCancel(ctx) // a missed deadline would make the pool suspect its other connections
 	defer cancel()
-	defer time.AfterFunc(limit, cancel).Stop()
+	timer := time.AfterFunc(limit, cancel)
+	defer timer.Stop()
+
 	blocked, _ := find(ctx, name)
 	if blocked == nil {
 		return timeout
 	}
+
 	explained := *busy
 	if general, ok := errors.AsType[*AdviceError](busy.Err); ok {
 		explained.Err = general.Err

@@ -90,10 +90,13 @@ func (m Meaning) Classify(ctx context.Context, f Failure) error {
 		}
 		return unavailable
 	}
+
 	if errors.As(f.Err, new(*HookError)) {
 		m = meaningOfHook(f)
 	}
-	unavailable.Busy, unavailable.RetryAfter = m.Kind == Contention, m.Pause
+	unavailable.Busy = m.Kind == Contention
+	unavailable.RetryAfter = m.Pause
+
 	remedy := strings.ReplaceAll(m.Remedy, "{table}", f.Table)
 	switch {
 	case m.Kind == Outage, m.Kind == Contention:
@@ -107,6 +110,7 @@ func (m Meaning) Classify(ctx context.Context, f Failure) error {
 	default:
 		remedy = fmt.Sprintf("%s; if not, %s", m.Transient, remedy)
 	}
+
 	if remedy != "" {
 		unavailable.Err = &AdviceError{Remedy: remedy, Err: f.Err}
 	}
@@ -156,21 +160,26 @@ type History struct {
 func (h *History) Succeeded() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.served, h.since = true, time.Time{}
+	h.served = true
+	h.since = time.Time{}
 }
 
 // Failed records an error. It reports whether an error of the kind [Either] or [Refusal] still counts as an outage.
 func (h *History) Failed(kind Kind) (mayBeOutage bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	if kind != Either && kind != Refusal {
 		// Any other error ends the series. Otherwise a server that refuses connections while it stops, and again while
 		// it starts an hour later, would seem to have been refusing them for an hour.
 		h.since = time.Time{}
 		return false
 	}
+
 	if h.since.IsZero() {
 		h.since = time.Now()
 	}
-	return (kind == Either || h.served) && time.Since(h.since) < cmp.Or(h.Limit, limits.MaxOutage)
+	ambiguous := kind == Either || h.served
+	recent := time.Since(h.since) < cmp.Or(h.Limit, limits.MaxOutage)
+	return ambiguous && recent
 }
