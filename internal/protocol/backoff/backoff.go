@@ -11,8 +11,9 @@ import (
 
 // Policy describes delays that grow exponentially from Min to Max.
 type Policy struct {
-	Min, Max time.Duration
-	Factor   float64 // the ratio between one delay and the previous one; zero means 2
+	Min    time.Duration
+	Max    time.Duration
+	Factor float64 // the ratio between one delay and the previous one; zero means 2
 }
 
 // Retries is the backoff for retrying a call to the store.
