@@ -68,6 +68,7 @@ func (c *Call[T]) start() {
 	c.turn = c.limiter.enter(c)
 	admitted := c.turn == nil
 	c.mu.Unlock()
+
 	if admitted {
 		c.send(c)
 	}
@@ -79,7 +80,9 @@ func (c *Call[T]) begin() { c.send(c) }
 // setTimeout prepares the call for start. The store's context is canceled a little before the timeout. That gives a
 // store which honors its context the time to return, and only the store knows whether the statement was sent.
 func (c *Call[T]) setTimeout(parent context.Context, timeout time.Duration) {
-	c.parent, c.timeout, c.giveUp = parent, timeout, time.Now().Add(timeout)
+	c.parent = parent
+	c.timeout = timeout
+	c.giveUp = time.Now().Add(timeout)
 	c.deadline = c.giveUp.Add(-timeout / 10)
 }
 
@@ -88,6 +91,7 @@ func (c *Call[T]) setTimeout(parent context.Context, timeout time.Duration) {
 func (c *Call[T]) Context() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.ctx == nil {
 		c.ctx, c.cancel = context.WithDeadlineCause(c.parent, c.deadline, timeoutError(c.timeout))
 		if c.left != nil {
@@ -108,6 +112,7 @@ func (c *Call[T]) OnCancel(withdraw func()) {
 	c.withdraw = withdraw
 	canceled := c.Canceled()
 	c.mu.Unlock()
+
 	if canceled {
 		withdraw()
 	}
@@ -124,9 +129,11 @@ const gracePeriod = 25 * time.Millisecond
 func (c *Call[T]) leave(why error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.state != running || c.left != nil {
 		return
 	}
+
 	c.left = why
 	c.canceled.Store(true)
 	c.cancelOwnContext()
@@ -142,7 +149,8 @@ func (c *Call[T]) expire() {
 		return
 	}
 	c.canceled.Store(true)
-	observers, withdraw := c.observers, c.withdraw
+	observers := c.observers
+	withdraw := c.withdraw
 	c.mu.Unlock()
 
 	why := c.whyCanceled()
@@ -152,6 +160,7 @@ func (c *Call[T]) expire() {
 	if withdraw != nil {
 		withdraw()
 	}
+
 	if err := c.stopWaiting(why); err != nil {
 		var none T
 		c.receiver.Done(none, err)
@@ -162,19 +171,25 @@ func (c *Call[T]) expire() {
 func (c *Call[T]) stopWaiting(why error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch remaining := time.Until(c.giveUp); {
-	case c.state != running:
+	if c.state != running {
 		return nil
-	case c.limiter.remove(c.turn):
+	}
+
+	remaining := time.Until(c.giveUp)
+	wasQueued := c.limiter.remove(c.turn)
+	if wasQueued {
 		c.state = ended
 		c.release()
 		return notSent(c.op, fmt.Errorf("%w: %w", errTooManyHung, why))
-	case remaining > 0:
+	}
+	if remaining > 0 {
 		c.timer.Reset(remaining)
 		return nil
 	}
+
 	c.state = hung
-	c.cancelOwnContext() // its timer may be late on a busy machine, and the store must not send the call after its cleanup
+	// The context's timer may be late on a busy machine, and the store must not send the call after its cleanup.
+	c.cancelOwnContext()
 	c.limiter.change(-1, +1)
 	return outcomeUnknown(c.op, hungError{why})
 }
@@ -185,6 +200,7 @@ func (c *Call[T]) whyCanceled() error {
 	c.mu.Lock()
 	left := c.left
 	c.mu.Unlock()
+
 	switch {
 	case left != nil:
 		return left
@@ -219,6 +235,7 @@ func (c *Call[T]) Go(f func(context.Context) (T, error)) {
 			}
 			c.deliver(value, err)
 		}()
+
 		value, err = c.examine(f(c.Context()))
 		returned = true
 	}()
@@ -241,12 +258,14 @@ func (c *Call[T]) examine(value T, err error) (T, error) {
 	if err != nil {
 		canceled = c.whyCanceled()
 	}
+
 	c.mu.Lock()
 	observers := c.observers
 	c.mu.Unlock()
 	for _, o := range observers {
 		o.Observe(err, canceled)
 	}
+
 	switch {
 	case err != nil:
 		return value, translate(c.op, err, canceled)
@@ -263,6 +282,7 @@ func (c *Call[T]) deliver(value T, err error) {
 	c.state = ended
 	c.release()
 	c.mu.Unlock()
+
 	if late {
 		c.limiter.change(0, -1) // first, because the receiver may make another call
 		go c.receiver.Late(value, err)

@@ -28,14 +28,16 @@ func WithoutClass(err error) error {
 // ContextError returns why ctx is done. The result wraps the context's error, and also its cause if that is different.
 // The cause loses its class.
 func ContextError(ctx context.Context) error {
-	err, cause := ctx.Err(), context.Cause(ctx)
+	err := ctx.Err()
+	cause := context.Cause(ctx)
 	switch {
 	case cause == nil || errors.Is(err, cause):
 		return err
 	case errors.Is(cause, err):
 		return WithoutClass(cause)
 	}
-	return fmt.Errorf("%w: %w", err, WithoutClass(cause)) // for example, the cause that signal.NotifyContext sets is not Canceled
+	// For example, the cause that signal.NotifyContext sets is not Canceled.
+	return fmt.Errorf("%w: %w", err, WithoutClass(cause))
 }
 
 // quoted has the message of one error, but wraps only some of its parts.
@@ -65,7 +67,8 @@ func classless(err error) (parts []error) {
 
 func hasClass(err error) bool {
 	for _, class := range []error{
-		store.ErrHeld, store.ErrLost, store.ErrUnavailable, store.ErrUnclear, store.ErrInvalid, store.ErrMisconfigured, store.ErrNotFound,
+		store.ErrHeld, store.ErrLost, store.ErrUnavailable, store.ErrUnclear,
+		store.ErrInvalid, store.ErrMisconfigured, store.ErrNotFound,
 	} {
 		if errors.Is(err, class) {
 			return true

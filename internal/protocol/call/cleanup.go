@@ -17,15 +17,27 @@ const MaxCleanUps = 4
 
 // CleanUp is like [Calls.Release], for rows that protect no work. Cleanups that have to wait are combined into one call,
 // so thousands of them take only a few round trips. Two concurrent cleanups must not have the same claim.
-func (c *Calls) CleanUp(ctx context.Context, timeout time.Duration, claims []store.Claim, late func([]store.Result, error)) ([]store.Result, error) {
+func (c *Calls) CleanUp(
+	ctx context.Context, timeout time.Duration, claims []store.Claim, late func([]store.Result, error),
+) ([]store.Result, error) {
 	if ctx.Err() != nil {
 		return nil, notSent("release", ContextError(ctx))
 	}
-	u := &cleanUp{claims: claims, deadline: time.Now().Add(timeout), late: late, results: make(chan releaseResult), left: make(chan struct{})}
+
+	u := &cleanUp{
+		claims:   claims,
+		deadline: time.Now().Add(timeout),
+		late:     late,
+		results:  make(chan releaseResult),
+		left:     make(chan struct{}),
+	}
 	defer close(u.left)
-	if c.toClean.add(u) {
+
+	needsSender := c.toClean.add(u)
+	if needsSender {
 		go c.sendCleanUps()
 	}
+
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	why := error(timeoutError(timeout))
@@ -36,7 +48,9 @@ func (c *Calls) CleanUp(ctx context.Context, timeout time.Duration, claims []sto
 	case <-ctx.Done():
 		why = ContextError(ctx)
 	}
-	if c.toClean.remove(u) {
+
+	wasQueued := c.toClean.remove(u)
+	if wasQueued {
 		return nil, notSent("release", fmt.Errorf("%w: %w", errTooManyHung, why))
 	}
 	return nil, outcomeUnknown("release", hungError{why})
@@ -64,12 +78,15 @@ func (c *Calls) sendCleanUps() {
 		if len(taken) == 0 {
 			return
 		}
+
 		returned := make(chan struct{})
 		late := func(results []store.Result, err error) {
 			<-returned // the cleanups must hear that the call is hung before they get its result
 			distribute(taken, results, err)
 		}
-		results, err := newBatch("release", &c.cleanups, claims, c.starter.StartRelease).wait(context.Background(), time.Until(deadline), late)
+
+		batch := newBatch("release", &c.cleanups, claims, c.starter.StartRelease)
+		results, err := batch.wait(context.Background(), time.Until(deadline), late)
 		distribute(taken, results, err)
 		close(returned)
 	}
@@ -80,8 +97,10 @@ func distribute(taken []*cleanUp, results []store.Result, err error) {
 	for _, u := range taken {
 		r := releaseResult{err: err}
 		if err == nil {
-			r.results, results = results[:len(u.claims)], results[len(u.claims):]
+			r.results = results[:len(u.claims)]
+			results = results[len(u.claims):]
 		}
+
 		select {
 		case u.results <- r:
 		case <-u.left:
@@ -103,6 +122,7 @@ type cleanUpQueue struct {
 func (q *cleanUpQueue) add(u *cleanUp) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	u.waiting = q.waiting.PushBack(u)
 	if q.senders == MaxCleanUps {
 		return false
@@ -115,6 +135,7 @@ func (q *cleanUpQueue) add(u *cleanUp) bool {
 func (q *cleanUpQueue) remove(u *cleanUp) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	if u.waiting != nil {
 		q.waiting.Remove(u.waiting)
 	}
@@ -126,18 +147,22 @@ func (q *cleanUpQueue) remove(u *cleanUp) bool {
 func (q *cleanUpQueue) take() (taken []*cleanUp, claims []store.Claim, deadline time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	for q.waiting.Len() > 0 {
 		u := q.waiting.Front().Value.(*cleanUp)
 		if len(taken) > 0 && len(claims)+len(u.claims) > store.MaxBatch {
 			break
 		}
+
 		q.waiting.Remove(u.waiting)
 		u.waiting = nil
-		taken, claims = append(taken, u), append(claims, u.claims...)
+		taken = append(taken, u)
+		claims = append(claims, u.claims...)
 		if u.deadline.After(deadline) {
 			deadline = u.deadline
 		}
 	}
+
 	if len(taken) == 0 {
 		q.senders--
 	}

@@ -51,10 +51,12 @@ func (l *hungCallLimiter) full() bool {
 func (l *hungCallLimiter) enter(call delayedCall) *list.Element {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.waiting.Len() == 0 && !l.full() {
 		l.running++
 		return nil
 	}
+
 	turn := l.waiting.PushBack(call)
 	l.admit()
 	return turn
@@ -64,6 +66,7 @@ func (l *hungCallLimiter) enter(call delayedCall) *list.Element {
 func (l *hungCallLimiter) remove(turn *list.Element) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	before := l.waiting.Len()
 	if turn != nil {
 		l.waiting.Remove(turn) // does nothing if admit has removed it already
@@ -77,10 +80,15 @@ func (l *hungCallLimiter) remove(turn *list.Element) bool {
 func (l *hungCallLimiter) change(running, hung int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	responded := running < 0 && hung == 0
-	if responded && l.hung > 0 || l.hung == 0 && hung > 0 {
-		l.relief, l.reliefs = time.Now().Add(l.delay(0)), 0
+	recovering := responded && l.hung > 0
+	firstHung := l.hung == 0 && hung > 0
+	if recovering || firstHung {
+		l.relief = time.Now().Add(l.delay(0))
+		l.reliefs = 0
 	}
+
 	l.running += running
 	l.hung += hung
 	switch {
@@ -89,6 +97,7 @@ func (l *hungCallLimiter) change(running, hung int) {
 	case responded && l.full():
 		l.extra++ // the store responds again, so the next call may start at once
 	}
+
 	l.admit()
 }
 
@@ -96,8 +105,10 @@ func (l *hungCallLimiter) change(running, hung int) {
 func (l *hungCallLimiter) admit() {
 	for l.waiting.Len() > 0 && l.makeRoom() {
 		l.running++
-		go l.waiting.Remove(l.waiting.Front()).(delayedCall).begin()
+		next := l.waiting.Remove(l.waiting.Front()).(delayedCall)
+		go next.begin()
 	}
+
 	switch {
 	case l.waiting.Len() > 0 && l.timer == nil:
 		l.timer = time.AfterFunc(time.Until(l.relief), func() { l.change(0, 0) })
@@ -115,11 +126,13 @@ func (l *hungCallLimiter) makeRoom() bool {
 	if !l.full() {
 		return true
 	}
+
 	if !time.Now().Before(l.relief) {
 		l.extra++
 		l.reliefs++
 		l.relief = time.Now().Add(l.delay(l.reliefs))
 	}
+
 	if l.extra == 0 {
 		return false
 	}

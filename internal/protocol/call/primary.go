@@ -16,13 +16,16 @@ import (
 //
 // The same request renews the witnesses, and PrimaryRow fails unless it has committed their renewal. Without a witness, the
 // row may come from a former primary that can no longer commit.
-func (c *Calls) PrimaryRow(ctx context.Context, timeout time.Duration, name string, witnesses ...store.Claim) (store.Lease, error) {
+func (c *Calls) PrimaryRow(
+	ctx context.Context, timeout time.Duration, name string, witnesses ...store.Claim,
+) (store.Lease, error) {
 	// Stores adapt their pools to the TTLs that they see, so this claim has the default one.
 	nobody := store.Claim{Name: name, Owner: store.NewOwner("nobody"), TTL: 30 * time.Second}
 	results, err := c.Renew(ctx, timeout, append([]store.Claim{nobody}, witnesses...), nil)
 	if err != nil {
 		return store.Lease{}, WithoutEffect(err)
 	}
+
 	for i, r := range results {
 		switch lost := errors.Is(r.Err, store.ErrLost); {
 		case lost && i > 0:

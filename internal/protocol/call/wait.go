@@ -14,7 +14,8 @@ type waiter[T any] struct {
 }
 
 func (w *waiter[T]) Done(value T, err error) {
-	w.value, w.err = value, err
+	w.value = value
+	w.err = err
 	close(w.done)
 }
 
@@ -29,6 +30,7 @@ func (c *Call[T]) wait(ctx context.Context, timeout time.Duration, late func(T, 
 	if ctx.Err() != nil {
 		return none, notSent(c.op, ContextError(ctx))
 	}
+
 	w := &waiter[T]{done: make(chan struct{}), late: late}
 	c.receiver = w
 	c.setTimeout(ctx, timeout)
@@ -38,6 +40,7 @@ func (c *Call[T]) wait(ctx context.Context, timeout time.Duration, late func(T, 
 		c.Context()
 		defer c.cancel()
 	}
+
 	c.start()
 	select {
 	case <-w.done:
@@ -49,7 +52,9 @@ func (c *Call[T]) wait(ctx context.Context, timeout time.Duration, late func(T, 
 }
 
 // run makes a call that has no claims, on a goroutine of its own, and waits for it. A late result is dropped.
-func run[T any](ctx context.Context, limiter *hungCallLimiter, op string, timeout time.Duration, f func(context.Context) (T, error)) (T, error) {
+func run[T any](
+	ctx context.Context, limiter *hungCallLimiter, op string, timeout time.Duration, f func(context.Context) (T, error),
+) (T, error) {
 	c := &Call[T]{op: op, limiter: limiter, send: func(c *Call[T]) { c.Run(f) }}
 	return c.wait(ctx, timeout, nil)
 }
