@@ -33,13 +33,20 @@ type Finding struct {
 
 // FailedCheck returns the Finding of a check that failed with an error of the store.
 func FailedCheck(check string, err error) Finding {
-	f := Finding{Check: check, Found: err.Error(), Problem: true, Remedy: "check that the store runs and can be reached from here, and that the port is right"}
+	f := Finding{
+		Check:   check,
+		Found:   err.Error(),
+		Problem: true,
+		Remedy:  "check that the store runs and can be reached from here, and that the port is right",
+	}
+
 	if wrong, ok := errors.AsType[*MisconfiguredError](err); ok {
 		f.Remedy = wrong.Remedy
 		if wrong.Err != nil {
 			f.Found = wrong.Err.Error()
 		} else if what, remedy, ok := strings.Cut(wrong.Remedy, ": "); ok {
-			f.Found, f.Remedy = what, remedy
+			f.Found = what
+			f.Remedy = remedy
 		}
 	}
 	return f
@@ -64,11 +71,16 @@ func CheckRoundTrip(ctx context.Context, s Store) Finding {
 			took = append(took, time.Since(began))
 		}
 	}
+
 	slices.Sort(took)
 	longest := took[measured-1]
-	f := Finding{Check: check, Found: fmt.Sprintf("%v for a renewal, at most %v", roundForDisplay(took[measured/2]), roundForDisplay(longest))}
+	f := Finding{
+		Check: check,
+		Found: fmt.Sprintf("%v for a renewal, at most %v", roundForDisplay(took[measured/2]), roundForDisplay(longest)),
+	}
 	if longest > slow {
-		f.Remedy = fmt.Sprintf("give locks a TTL of at least %v, or find out what is slow: the network, the disks, or other work", (20 * longest).Round(time.Second))
+		f.Remedy = fmt.Sprintf("give locks a TTL of at least %v, "+
+			"or find out what is slow: the network, the disks, or other work", (20 * longest).Round(time.Second))
 	}
 	return f
 }
