@@ -35,13 +35,16 @@ func isOtherTransaction(tx any) bool {
 // statement that belongs to no database. database/sql rejects that statement without sending anything, and its error is
 // ErrTxDone if tx has ended.
 func isOver(tx transaction) bool {
-	return errors.Is(tx.StmtContext(context.Background(), new(sql.Stmt)).Close(), sql.ErrTxDone) //nolint:sqlclosecheck // Close returns the refusal
+	//nolint:sqlclosecheck // Close returns the refusal
+	err := tx.StmtContext(context.Background(), new(sql.Stmt)).Close()
+	return errors.Is(err, sql.ErrTxDone)
 }
 
 // fence keeps other owners from getting a name until its transaction is over.
 type fence struct {
-	name, owner string
-	tx          transaction
+	name  string
+	owner string
+	tx    transaction
 }
 
 // Fence implements [store.Fencer]. tx may be any transaction that another store of this module accepts, on any
@@ -57,13 +60,17 @@ func (s *Store) Fence(ctx context.Context, tx any, grant store.Lease) error {
 	if err := checkContext(ctx, "fence"); err != nil {
 		return err
 	}
+
 	t, followed := tx.(transaction)
+	isTransaction := followed || isOtherTransaction(tx)
 	switch {
-	case tx == (*sql.Tx)(nil) || !followed && !isOtherTransaction(tx):
-		return fmt.Errorf("%w transaction: a *sql.Tx or a pgx.Tx is expected, this is %T (with gorm, pass tx.Statement.ConnPool)", store.ErrInvalid, tx)
+	case tx == (*sql.Tx)(nil) || !isTransaction:
+		return fmt.Errorf("%w transaction: a *sql.Tx or a pgx.Tx is expected, this is %T "+
+			"(with gorm, pass tx.Statement.ConnPool)", store.ErrInvalid, tx)
 	case followed && isOver(t):
 		return fmt.Errorf("%w transaction: it has ended already", store.ErrInvalid)
 	}
+
 	s.liftFences()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -84,10 +91,12 @@ func (s *Store) liftFences() {
 	s.mu.Lock()
 	fences := slices.Clone(s.fences)
 	s.mu.Unlock()
+
 	over := slices.DeleteFunc(fences, func(f *fence) bool { return !isOver(f.tx) })
 	if len(over) == 0 {
 		return
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.fences = slices.DeleteFunc(s.fences, func(f *fence) bool { return slices.Contains(over, f) })
@@ -98,7 +107,11 @@ func (s *Store) liftFences() {
 func (s *Store) fenced(c store.Claim) error {
 	for _, f := range s.fences {
 		if f.name == c.Name && f.owner != c.Owner {
-			return &store.UnavailableError{Op: "acquire", Busy: true, Err: fmt.Errorf("a transaction that %s has fenced is still open", f.owner)}
+			return &store.UnavailableError{
+				Op:   "acquire",
+				Busy: true,
+				Err:  fmt.Errorf("a transaction that %s has fenced is still open", f.owner),
+			}
 		}
 	}
 	return nil

@@ -12,19 +12,27 @@ func (s *Store) Finish(ctx context.Context, c store.Claim, hold time.Duration) (
 	if err := store.ValidateHold(hold); err != nil {
 		return store.Lease{}, err
 	}
-	results, err := s.batch(ctx, "finish", []store.Claim{c}, store.Claim.ValidateKey, func(c store.Claim, now time.Time) store.Result {
+
+	finish := func(c store.Claim, now time.Time) store.Result {
 		row := s.rows[c.Name]
+		held := row.Owner == c.Owner && !expired(row, now)
+		holdIsOver := !now.Before(row.Acquired.Add(hold))
 		switch {
 		case row.Owner == store.FinishedOwner(c.Owner) && !expired(row, now):
 			return store.Result{Lease: withLeft(row, now)}
-		case row.Owner != c.Owner || expired(row, now) || !now.Before(row.Acquired.Add(hold)):
+		case !held || holdIsOver:
 			return s.release(c, now)
 		}
+
 		left := min(row.Acquired.Add(hold).Sub(now), hold) // if the clock was set back, Acquired is in the future
-		row.Owner, row.Renewed, row.Expires = store.FinishedOwner(c.Owner), now, now.Add(left)
+		row.Owner = store.FinishedOwner(c.Owner)
+		row.Renewed = now
+		row.Expires = now.Add(left)
 		s.put(row)
 		return store.Result{Lease: withLeft(row, now)}
-	})
+	}
+
+	results, err := s.batch(ctx, "finish", []store.Claim{c}, store.Claim.ValidateKey, finish)
 	if err != nil {
 		return store.Lease{}, err
 	}

@@ -34,6 +34,7 @@ func (s *Store) get(ctx context.Context, name string) (store.Lease, error) {
 	if err := checkContext(ctx, "get"); err != nil {
 		return store.Lease{}, err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return withLeft(s.rows[name], s.now()), nil
@@ -44,19 +45,27 @@ func (s *Store) get(ctx context.Context, name string) (store.Lease, error) {
 func (s *Store) sortedRows(ctx context.Context, prefix string) iter.Seq2[store.Lease, error] {
 	return func(yield func(store.Lease, error) bool) {
 		names := s.sortedNames(prefix)
-		inspect.Paged(func(ctx context.Context, _, _ string) (page []store.Lease, more bool, err error) {
+		readPage := func(ctx context.Context, _, _ string) (page []store.Lease, more bool, err error) {
 			if err := checkContext(ctx, "list"); err != nil {
 				return nil, false, err
 			}
+
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			for now := s.now(); len(names) > 0 && len(page) < inspect.PageSize; names = names[1:] {
+
+			now := s.now()
+			for len(names) > 0 && len(page) < inspect.PageSize {
 				if row, found := s.rows[names[0]]; found {
 					page = append(page, withLeft(row, now))
 				}
+				names = names[1:]
 			}
 			return page, len(names) > 0, nil
-		})(ctx, prefix)(yield)
+		}
+
+		list := inspect.Paged(readPage)
+		rows := list(ctx, prefix)
+		rows(yield)
 	}
 }
 
@@ -68,6 +77,7 @@ func (s *Store) sortedNames(prefix string) (names []string) {
 		}
 	}
 	s.mu.Unlock()
+
 	slices.Sort(names)
 	return names
 }
@@ -76,6 +86,7 @@ func (s *Store) breakRow(ctx context.Context, c store.Claim) (store.Lease, error
 	if err := checkContext(ctx, "break"); err != nil {
 		return store.Lease{}, err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -88,6 +99,7 @@ func (s *Store) breakRow(ctx context.Context, c store.Claim) (store.Lease, error
 		delete(s.rows, c.Name)
 		return withLeft(row, now), nil
 	}
+
 	row.Owner = store.BrokenOwner(c.Owner)
 	s.put(row)
 	return withLeft(row, now), nil
@@ -101,6 +113,7 @@ func (s *Store) Survey(ctx context.Context, names []string) (store.Survey, error
 	if err := checkContext(ctx, "survey"); err != nil {
 		return store.Survey{}, err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 

@@ -27,27 +27,32 @@ func (s *Store) notify(name string) {
 func (s *Store) Listen(ctx context.Context, freed func(name string)) error {
 	l := &listener{wake: make(chan struct{}, 1)}
 	l.notify("")
+
 	s.mu.Lock()
 	if s.listeners == nil {
 		s.listeners = make(map[*listener]struct{})
 	}
 	s.listeners[l] = struct{}{}
 	s.mu.Unlock()
+
 	defer func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.listeners, l)
 	}()
+
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-l.wake:
 		}
+
 		s.mu.Lock()
 		names := l.names
 		l.names = nil
 		s.mu.Unlock()
+
 		for _, name := range names {
 			freed(name)
 		}
