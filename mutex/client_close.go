@@ -44,26 +44,26 @@ func (c *Client) Close(ctx context.Context) error {
 	for _, h := range holds {
 		h.control.Close()
 	}
-	if c.idle(ctx) {
+
+	idle := c.waitUntilIdle(ctx)
+	if idle {
 		_ = c.tasks.wait(ctx) // only ctx limits the cleanups
 	}
 	c.finished.Store(true)
+
 	left := append(c.leftBehind(), c.jobsLeftBehind()...)
-	if c.renewer.Close(ctx) != nil {
+	if err := c.renewer.Close(ctx); err != nil {
 		left = append(left, errors.New("timed out waiting for a renewal"))
 	}
-	if !c.events.wait(ctx) {
-		grace, cancel := context.WithTimeout(context.Background(), briefRelease) // wait a little, even if ctx is done
-		defer cancel()
-		if !c.events.wait(grace) {
-			left = append(left, errors.New("timed out waiting for callbacks, such as a hook, the logger or the tracer"))
-		}
+	if err := c.waitForCallbacks(ctx); err != nil {
+		left = append(left, err)
 	}
 	if closer, ok := store.As[io.Closer](c.store); ok && c.cfg.CloseStore {
 		if err := closer.Close(); err != nil {
 			left = append(left, err)
 		}
 	}
+
 	for i, err := range left {
 		left[i] = progress.LeaseOnly(err)
 	}
@@ -76,8 +76,32 @@ func (c *Client) Close(ctx context.Context) error {
 	return fmt.Errorf("mutex: close: %w", errors.Join(left...))
 }
 
-// idle waits until no lock is held and no caller is waiting. It returns false if ctx is done first.
-func (c *Client) idle(ctx context.Context) bool {
+// isClosing reports whether Close has been called. It does not need Client.mu.
+func (c *Client) isClosing() bool {
+	select {
+	case <-c.closing:
+		return true
+	default:
+		return false
+	}
+}
+
+// waitForCallbacks waits until the user's callbacks have returned. It gives them a little time even if ctx is done.
+func (c *Client) waitForCallbacks(ctx context.Context) error {
+	if err := c.events.wait(ctx); err == nil {
+		return nil
+	}
+
+	grace, cancel := context.WithTimeout(context.Background(), briefRelease)
+	defer cancel()
+	if err := c.events.wait(grace); err != nil {
+		return errors.New("timed out waiting for callbacks, such as a hook, the logger or the tracer")
+	}
+	return nil
+}
+
+// waitUntilIdle waits until no lock is held and no caller is waiting. It returns false if ctx is done first.
+func (c *Client) waitUntilIdle(ctx context.Context) bool {
 	for {
 		c.mu.Lock()
 		busy := len(c.held) > 0
@@ -88,11 +112,13 @@ func (c *Client) idle(ctx context.Context) bool {
 			c.mu.Unlock()
 			return true
 		}
+
 		if c.changed == nil {
 			c.changed = make(chan struct{})
 		}
 		changed := c.changed
 		c.mu.Unlock()
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -119,14 +145,17 @@ func (c *Client) leftBehind() []error {
 		}
 	}
 	c.mu.Unlock()
+
 	slices.SortFunc(held, func(a, b *heldLock) int { return strings.Compare(a.name(), b.name()) })
 	for _, h := range held {
 		h.control.Abandon()
+
 		what := "is still held"
 		if h.control.State().Unlocked {
 			what = "is unlocked, but the store has not confirmed it"
 		}
-		errs = append(errs, fmt.Errorf("%q %s; its row expires within %v", h.name(), what, max(h.ttl, limits.WholeMillis(h.minHold-time.Since(h.since)))))
+		holdLeft := limits.WholeMillis(h.minHold - time.Since(h.since))
+		errs = append(errs, fmt.Errorf("%q %s; its row expires within %v", h.name(), what, max(h.ttl, holdLeft)))
 	}
 	return errs
 }

@@ -35,6 +35,7 @@ func (c *Client) Health(ctx context.Context) Health {
 	if at := c.renewedAt.Load(); at != 0 {
 		h.LastRenewal = time.Unix(0, at)
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h.Held = len(c.held)

@@ -12,8 +12,10 @@ import (
 
 // timing holds the durations for one lock, which follow from [Config] and [WithTTL].
 type timing struct {
-	ttl, renew, margin, drain time.Duration
-
+	ttl     time.Duration
+	renew   time.Duration
+	margin  time.Duration
+	drain   time.Duration
 	confirm time.Duration // how long the replicas may take to show a grant, counted from its request
 }
 
@@ -29,11 +31,18 @@ func (t timing) maxConfirm() time.Duration { return replicas.MaxWait(t.trust(), 
 // timing returns the durations for a TTL. Configured durations keep their ratio to Config.TTL.
 func (cfg Config) timing(ttl time.Duration) timing {
 	t := timing{ttl: limits.WholeMillis(ttl)}
-	t.margin = max(cmp.Or(cfg.scale(cfg.Margin, t.ttl), clock.DefaultMargin(t.ttl)), clock.MinMargin)
-	t.renew = min(max(cfg.renewFor(t.ttl), minRenew), t.trust()*10/22) // two renewals must fit into the trust window, with 10% jitter
 	t.drain = max(cmp.Or(cfg.Drain, t.ttl), minDuration)
-	if t.confirm = t.maxConfirm(); cfg.ConfirmTimeout > 0 {
-		t.confirm = min(t.confirm, max(cfg.ConfirmTimeout, minDuration)) // not scaled, because replication lag does not depend on the TTL
+
+	margin := cmp.Or(cfg.scale(cfg.Margin, t.ttl), clock.DefaultMargin(t.ttl))
+	t.margin = max(margin, clock.MinMargin)
+
+	renew := max(cfg.renewFor(t.ttl), minRenew)
+	t.renew = min(renew, t.trust()*10/22) // two renewals must fit into the trust window, with 10% jitter
+
+	// ConfirmTimeout is not scaled, because replication lag does not depend on the TTL.
+	t.confirm = t.maxConfirm()
+	if cfg.ConfirmTimeout > 0 {
+		t.confirm = min(t.confirm, max(cfg.ConfirmTimeout, minDuration))
 	}
 	return t
 }

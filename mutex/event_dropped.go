@@ -31,6 +31,18 @@ func (d *dropWatch) watch(g *Guard) {
 	runtime.AddCleanup(g, func(d *dropWatch) { d.dropped.Store(true) }, d)
 }
 
+// reportIfDropped logs once that the lock's guard has been garbage collected.
+func (h *heldLock) reportIfDropped() {
+	if h.dropWatch == nil {
+		return
+	}
+
+	dropped := h.dropWatch.dropped.Swap(false)
+	if dropped {
+		h.emit(evDropped, Event{Err: h.dropWatch.origin()})
+	}
+}
+
 // origin is the detail of the warning about a dropped guard.
 func (d *dropWatch) origin() error {
 	return fmt.Errorf("taken in %s; it is held until Unlock, or for WithMaxHold", d.site())
@@ -41,7 +53,8 @@ func (d *dropWatch) site() string {
 	frames := runtime.CallersFrames(d.stack[:])
 	for {
 		f, more := frames.Next()
-		if f.Function != "" && !strings.HasPrefix(f.Function, "github.com/aaravsoft/leasehold/mutex.") || !more {
+		outside := f.Function != "" && !strings.HasPrefix(f.Function, "github.com/aaravsoft/leasehold/mutex.")
+		if outside || !more {
 			return fmt.Sprintf("%s (%s:%d)", f.Function, f.File, f.Line)
 		}
 	}

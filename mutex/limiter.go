@@ -25,8 +25,11 @@ type admission struct {
 // endRequest reports the result of the request r to the limiter, and sets r to zero. It does nothing if r is already
 // zero. Client.mu must be held.
 func (c *Client) endRequest(r *limiter.Call, res ownership.Result) {
+	if *r == (limiter.Call{}) {
+		return
+	}
+
 	switch {
-	case *r == limiter.Call{}:
 	case res.Kind == ownership.Granted, res.Kind == ownership.Unusable:
 		c.endCall(*r, limiter.Granted)
 	case res.Kind == ownership.Refused:
@@ -56,16 +59,17 @@ func (c *Client) endCall(call limiter.Call, outcome limiter.Outcome) {
 func (c *Client) wakeLimited() {
 	if c.limiter.Waiting() > 0 {
 		c.limiter.Open(time.Now())
-		c.followLimiter()
+		c.limiterChanged()
 	}
 }
 
-// followLimiter must be called after each change to the limiter, with Client.mu held. It tells the cpuLimiters which
+// limiterChanged must be called after each change to the limiter, with Client.mu held. It tells the cpuLimiters which
 // queues are full. It also keeps a timer running for as long as tickets wait, because the calls in flight may never end
 // and wake them.
-func (c *Client) followLimiter() {
+func (c *Client) limiterChanged() {
 	a := &c.limiter
-	switch waiting := a.Waiting() > 0; {
+	waiting := a.Waiting() > 0
+	switch {
 	case !waiting && a.probe == nil:
 		return
 	case !waiting:
@@ -75,11 +79,14 @@ func (c *Client) followLimiter() {
 		a.probe = time.AfterFunc(limiter.Slack, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if c.wakeLimited(); a.probe != nil {
+
+			c.wakeLimited()
+			if a.probe != nil {
 				a.probe.Reset(limiter.Slack)
 			}
 		})
 	}
+
 	now := time.Now()
 	for i := range a.cpu {
 		a.cpu[i].full.Store(a.Full(now, i))
@@ -97,16 +104,22 @@ func (e *rejectedError) Error() string {
 }
 func (e *rejectedError) Unwrap() error { return errOverloaded }
 
-// keptBack returns an error if the limiter is the reason why the callers have no lock, and nil otherwise.
-func (l *waitList) keptBack(now time.Time) error {
-	switch a := &l.client.limiter; {
-	case !a.KeepsBack(now, &l.callers.Ticket, l.last != nil):
-	case !a.Stalls(now):
-		return errOverloaded
-	case !errors.Is(l.last, ErrUnavailable): // if the store has returned such an error itself, that one says more
-		return &store.UnavailableError{Op: "acquire", Err: errNoResponse}
+// limiterError returns an error if the limiter is the reason why the callers have no lock, and nil otherwise.
+func (l *waitList) limiterError(now time.Time) error {
+	a := &l.client.limiter
+	responded := l.last != nil
+	if !a.KeepsBack(now, &l.callers.Ticket, responded) {
+		return nil
 	}
-	return nil
+	if !a.Stalls(now) {
+		return errOverloaded
+	}
+
+	// No responses are arriving, so this is an outage. If the store has reported it, its own error says more.
+	if errors.Is(l.last, ErrUnavailable) {
+		return nil
+	}
+	return &store.UnavailableError{Op: "acquire", Err: errNoResponse}
 }
 
 // reportOverload emits the event for a rejected caller if err is an overload. It also logs a warning, at most once
@@ -116,8 +129,14 @@ func (c *Client) reportOverload(name string, started time.Time, err error) {
 		return
 	}
 	c.events.emit(evRefused, Event{Name: name, Waited: time.Since(started), Err: errOverloaded})
-	now, last := time.Now().UnixNano(), c.limiter.warned.Load()
-	if log := c.cfg.Logger; log != nil && time.Duration(now-last).Abs() >= warnEvery && c.limiter.warned.CompareAndSwap(last, now) {
-		c.events.call(func() { log.Warn("leasehold: the store is overloaded, and callers are rejected") })
+
+	now := time.Now().UnixNano()
+	last := c.limiter.warned.Load()
+	if time.Duration(now-last).Abs() < warnEvery {
+		return
+	}
+	first := c.limiter.warned.CompareAndSwap(last, now) // of the callers that are rejected at this moment
+	if first {
+		c.events.warn("the store is overloaded, and callers are rejected")
 	}
 }

@@ -36,14 +36,18 @@ const crowd = store.MaxBatch + 1
 // run calls f. If there is a crowd, it lets one caller in at a time. Otherwise it takes no mutex, because a handler
 // that runs beside a batch job may get no CPU time for a second, and would keep all other callers out meanwhile.
 func (l *cpuLimiter) run(f func()) {
-	if l.callers.Add(1) >= crowd {
+	callers := l.callers.Add(1)
+	if callers >= crowd {
 		arrived := time.Now()
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.waited.Store(int64(time.Since(arrived)))
 	}
+
 	f()
-	if l.callers.Add(-1) < crowd {
+
+	callers = l.callers.Add(-1)
+	if callers < crowd {
 		l.waited.Store(0)
 	}
 }
@@ -65,12 +69,15 @@ func (c *Client) admit(ctx context.Context, name string, o options, t timing) (*
 	if !l.full.Load() && !l.tooSlowFor(now, deadline) {
 		return l, nil
 	}
+
+	parent := cmp.Or(o.parent, ctx)
 	select {
 	case <-time.After(limiter.Slack): // without this delay, a caller that retries in a loop would add to the overload
 	case <-ctx.Done():
-	case <-cmp.Or(o.parent, ctx).Done():
-		ctx = cmp.Or(o.parent, ctx)
+	case <-parent.Done():
+		ctx = parent
 	}
+
 	c.reportOverload(name, now, errOverloaded)
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("%w: %w", call.ContextError(ctx), errOverloaded)

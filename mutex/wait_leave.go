@@ -22,6 +22,7 @@ func (c *Client) leave(cpu *cpuLimiter, l *waitList, w *waiter) error {
 	if why != nil {
 		return why
 	}
+
 	<-w.done
 	r := w.result
 	if r.err == nil { // the grant arrived just as the caller gave up
@@ -34,18 +35,21 @@ func (c *Client) leave(cpu *cpuLimiter, l *waitList, w *waiter) error {
 // remove takes a caller out of the list, and returns the reason why it has no lock. It returns nil if the caller has
 // left the list already, because its result is on the way.
 func (l *waitList) remove(w *waiter) (why error) {
-	if w.listed {
-		l.drop(&w.Caller)
-		why = l.queue.why()
-		l.queue.advance()
+	if !w.listed {
+		return nil
 	}
+
+	l.drop(&w.Caller)
+	why = l.queue.why()
+	l.queue.advance()
 	return why
 }
 
 // refuse ends the waits of some callers with an error. It is called with Client.mu held.
 func (l *waitList) refuse(err error, callers ...*queue.Caller) {
 	for _, caller := range callers {
-		l.drop(caller).finish(result{err: err})
+		w := l.drop(caller)
+		w.finish(result{err: err})
 	}
 }
 
@@ -62,10 +66,13 @@ func (l *waitList) refuseAll(err error) {
 // database is the more likely reason, so latestReason reports that instead. The exception is a last response that was a
 // lock timeout, because the current request is probably blocked by the same session.
 func (l *waitList) latestReason(asked time.Time, limit time.Duration) error {
-	if err := l.keptBack(time.Now()); err != nil {
+	if err := l.limiterError(time.Now()); err != nil {
 		return err
 	}
-	if l.last == nil || !asked.IsZero() && time.Since(asked) >= limit && !isBusy(l.last) {
+
+	overdue := !asked.IsZero() && time.Since(asked) >= limit
+	storeIsSlow := overdue && !isBusy(l.last)
+	if l.last == nil || storeIsSlow {
 		return &store.UnavailableError{Op: "acquire", Err: errNoResponse}
 	}
 	return l.last

@@ -29,10 +29,12 @@ func (c *Client) listen(q waitQueue) {
 	if c.listener.store == nil || c.closed {
 		return
 	}
+
 	c.listener.queues[q] = struct{}{}
 	if c.listener.stop != nil || time.Now().Before(c.listener.retry) {
 		return
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	c.listener.stop = stop
 	c.tasks.start(func() { c.runListener(ctx) })
@@ -42,11 +44,13 @@ func (c *Client) listen(q waitQueue) {
 // one.
 func (c *Client) runListener(ctx context.Context) {
 	c.listenOnce(ctx)
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if ctx.Err() != nil {
 		return // the listener was stopped, and its fields may already belong to a newer one
 	}
+
 	c.stopListening() // without notifications, the waiters poll more often
 	c.listener.retry = time.Now().Add(backoff.Restarts.Delay(c.listener.failures))
 	c.listener.failures++
@@ -56,11 +60,15 @@ func (c *Client) runListener(ctx context.Context) {
 // store must not crash the process.
 func (c *Client) listenOnce(ctx context.Context) {
 	defer func() {
-		if v := recover(); v != nil && c.cfg.Logger != nil {
+		v := recover()
+		if v != nil && c.cfg.Logger != nil {
 			stack := string(debug.Stack())
-			c.events.call(func() { c.cfg.Logger.Error("leasehold: the store panicked", "err", fmt.Sprint(v), "stack", stack) })
+			c.events.call(func() {
+				c.cfg.Logger.Error("leasehold: the store panicked", "err", fmt.Sprint(v), "stack", stack)
+			})
 		}
 	}()
+
 	_ = c.listener.store.Listen(ctx, func(name string) { c.freed(ctx, name) })
 }
 
@@ -77,7 +85,8 @@ func (c *Client) unlisten(q waitQueue) {
 func (c *Client) stopListening() {
 	if c.listener.stop != nil {
 		c.listener.stop()
-		c.listener.stop, c.listener.active = nil, false
+		c.listener.stop = nil
+		c.listener.active = false
 	}
 }
 
@@ -89,6 +98,7 @@ func (c *Client) freed(ctx context.Context, name string) {
 	if ctx.Err() != nil {
 		return
 	}
+
 	if name != "" {
 		if q := c.queues[name]; q != nil {
 			q.freed(name)
@@ -98,7 +108,9 @@ func (c *Client) freed(ctx context.Context, name string) {
 		}
 		return
 	}
-	c.listener.active, c.listener.failures = true, 0
+
+	c.listener.active = true
+	c.listener.failures = 0
 	for q := range c.listener.queues {
 		q.freed(name)
 	}

@@ -30,7 +30,8 @@ func endsWithGuard(ctx context.Context) bool {
 	if ctx == nil {
 		return false
 	}
-	for g := range guard.Carried(ctx) {
+
+	for g := range guard.Carried(ctx) { // only the first guard, which is the innermost one, is examined
 		for c := ctx; c != nil && c.Done() != g.Context().Done(); c = parentOf(c) {
 			if c.Done() == nil {
 				return false // no cancellation passes through c
@@ -51,10 +52,12 @@ func parentOf(ctx context.Context) context.Context {
 	if v.Kind() != reflect.Struct {
 		return nil
 	}
+
 	field, ok := v.Type().FieldByName("Context")
 	if !ok || !field.Anonymous {
 		return nil
 	}
+
 	embedded, err := v.FieldByIndexErr(field.Index)
 	if err != nil || !embedded.CanInterface() {
 		return nil
@@ -69,23 +72,21 @@ type carriers struct {
 	waiters map[*waiter]struct{}
 }
 
-// add starts tracking the caller if it carries a guard, and reports whether it does.
-func (n *nesting) add(w *waiter) bool {
-	if len(w.outer) == 0 {
-		return false
-	}
+// add starts tracking a caller that carries a guard.
+func (n *nesting) add(w *waiter) {
 	if n.fresh == nil {
-		n.fresh, n.carried = map[*waiter]struct{}{}, map[string]*carriers{}
+		n.fresh = map[*waiter]struct{}{}
+		n.carried = map[string]*carriers{}
 	}
 	n.fresh[w] = struct{}{}
-	return true
 }
 
 func (n *nesting) remove(w *waiter) {
 	delete(n.fresh, w)
 	for _, g := range w.outer {
 		if c := n.carried[g.Owner()]; c != nil {
-			if delete(c.waiters, w); len(c.waiters) == 0 {
+			delete(c.waiters, w)
+			if len(c.waiters) == 0 {
 				delete(n.carried, g.Owner())
 			}
 		}
@@ -98,9 +99,11 @@ func (n *nesting) remove(w *waiter) {
 func (n *nesting) index(set *Set) {
 	for w := range n.fresh {
 		delete(n.fresh, w)
-		if set != nil && !w.Until.IsZero() && !set.coveredBy(w.outer) {
+		limitedWait := !w.Until.IsZero()
+		if set != nil && limitedWait && !set.coveredBy(w.outer) {
 			continue
 		}
+
 		for _, g := range w.outer {
 			if set != nil && !set.has(g.Name()) {
 				continue
@@ -109,6 +112,7 @@ func (n *nesting) index(set *Set) {
 				n.unsure = true
 				break
 			}
+
 			if n.carried[g.Owner()] == nil {
 				n.carried[g.Owner()] = &carriers{guard: g, waiters: map[*waiter]struct{}{}}
 			}
@@ -122,6 +126,7 @@ func (n *nesting) covers(set *Set) bool {
 	if len(n.carried) < len(set.names) {
 		return false
 	}
+
 	guards := make([]*Guard, 0, len(n.carried))
 	for _, c := range n.carried {
 		guards = append(guards, c.guard)
@@ -141,19 +146,29 @@ func (l *waitList) refuseNested() {
 	if !ok {
 		return
 	}
+
 	n.index(l.set)
-	if c := n.carried[held.Lease.Owner]; c != nil && c.guard.Remaining() > 0 && (l.set == nil || n.covers(l.set)) {
-		for w := range c.waiters {
-			l.refuse(ErrNested, &w.Caller)
-		}
+	nested := n.carried[held.Lease.Owner]
+	holderWaits := nested != nil && nested.guard.Remaining() > 0
+	if !holderWaits {
+		return
+	}
+	if l.set != nil && !n.covers(l.set) {
+		return // another name of the set may still become free
+	}
+
+	for w := range nested.waiters {
+		l.refuse(ErrNested, &w.Caller)
 	}
 }
 
 // warnNested logs once that the holder of one name in a set is waiting for another. That may be a deadlock, but a
 // client cannot see whether the holders in other processes are waiting too.
 func (l *waitList) warnNested() {
-	if l.set != nil && (len(l.nesting.carried) > 0 || l.nesting.unsure) && !l.nesting.warned {
+	holderMayWait := len(l.nesting.carried) > 0 || l.nesting.unsure
+	if l.set != nil && holderMayWait && !l.nesting.warned {
 		l.nesting.warned = true
-		l.client.events.warn("a nested Lock waits for a set in which it holds a name; if all holders do so, they wait forever", "name", l.name)
+		l.client.events.warn("a nested Lock waits for a set in which it holds a name; "+
+			"if all holders do so, they wait forever", "name", l.name)
 	}
 }

@@ -1,0 +1,93 @@
+package mutex
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/aaravsoft/leasehold/guard"
+	"github.com/aaravsoft/leasehold/mutex/internal/queue"
+)
+
+// waiter is one call of Lock.
+type waiter struct {
+	queue.Caller // what the queue's rules know about the call
+	terms
+
+	parent  context.Context // the parent of the guard's context
+	outer   []*Guard        // the guards that the caller's contexts carry
+	started time.Time
+
+	done   chan struct{} // closed by finish
+	result result
+
+	listed     bool // it is in a waitList; guarded by Client.mu
+	background bool // the caller of a set is background work: no guard in outer cancels its contexts
+}
+
+// finish gives the waiter its result, and wakes it. It must not be called twice.
+func (w *waiter) finish(r result) {
+	w.result = r
+	close(w.done)
+}
+
+// enqueue puts a caller in the queue of its name or its set.
+func (c *Client) enqueue(name string, o options, w *waiter) (*waitList, error) {
+	if o.set != nil {
+		return o.set.enqueue(w)
+	}
+	return c.enqueueForName(name, w)
+}
+
+// newWaiter collects what the queue and the guard need from the caller's contexts. It runs on the caller's goroutine.
+func (c *Client) newWaiter(ctx context.Context, o options, t timing) *waiter {
+	w := &waiter{
+		terms:   o.terms,
+		outer:   slices.Collect(guard.Carried(ctx)),
+		started: time.Now(),
+		done:    make(chan struct{}),
+	}
+	w.Caller = c.caller(ctx, w.started, o, t)
+
+	parent := ctx
+	if o.parent != nil {
+		parent = o.parent
+		w.outer = slices.AppendSeq(w.outer, guard.Carried(parent))
+	}
+
+	// Put a context of our own between the user's and the guard's. Creating or canceling a context calls methods of its
+	// parent, and the guard is created and canceled on goroutines that must never run the user's code.
+	if parent.Done() == nil {
+		w.parent = context.WithoutCancel(parent)
+	} else {
+		w.parent, w.cancelParent = context.WithCancel(parent)
+	}
+	if w.trace != nil {
+		w.trace.Context = w.parent
+		w.parent = w.trace
+	}
+
+	if o.set != nil && o.set.hasAnyOf(w.outer) {
+		w.background = !endsWithGuard(ctx) && !endsWithGuard(o.parent)
+	}
+	return w
+}
+
+// maxGrace is how long a Lock keeps waiting beyond WithWait for the response to a request that is in flight.
+const maxGrace = queue.MaxGrace
+
+// caller describes a call of Lock to the queue's rules.
+func (c *Client) caller(ctx context.Context, now time.Time, o options, t timing) queue.Caller {
+	caller := queue.Caller{Claim: queue.Claim{TTL: t.ttl, MinHold: o.minHold, Metadata: o.metadata}}
+	caller.Leaves, _ = ctx.Deadline()
+	caller.Ends = caller.Leaves
+	if o.parent != nil {
+		caller.Ends, _ = o.parent.Deadline()
+	}
+
+	if c.replicas == nil {
+		t.confirm = 0
+	}
+	caller.LimitWait(now, o.wait, t.callTimeout(), t.confirm)
+	return caller
+}
