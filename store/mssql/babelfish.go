@@ -103,13 +103,17 @@ const (
 	// expensive enough to trigger it.
 	//
 	// Resetting the session undoes these settings, so they do not affect the application's statements in a shared pool.
-	planOnBabelfishSQL = `DECLARE @plan NVARCHAR(100) = set_config('enable_seqscan', 'off', false) + set_config('enable_bitmapscan', 'off', false)
-	+ set_config('enable_indexonlyscan', 'off', false) + set_config('plan_cache_mode', 'force_generic_plan', false) + set_config('jit', 'off', false);
+	planOnBabelfishSQL = `DECLARE @plan NVARCHAR(100) = set_config('enable_seqscan', 'off', false)
+	+ set_config('enable_bitmapscan', 'off', false)
+	+ set_config('enable_indexonlyscan', 'off', false)
+	+ set_config('plan_cache_mode', 'force_generic_plan', false)
+	+ set_config('jit', 'off', false);
 `
 
 	// equalOnBabelfishSQL expresses equality as a range. With "=", the planner could choose a merge join, which reads
 	// the whole index.
-	equalOnBabelfishSQL = `BETWEEN ({name}) AND ({name})`
+	equalOnBabelfishSQL = `BETWEEN ({name})
+		AND ({name})`
 )
 
 // releaseManyOnBabelfishSQL is releaseManySQL without a table alias. If the table is named again after FROM, Babelfish
@@ -118,9 +122,10 @@ const (
 //
 // On Babelfish, a table variable costs more than two releases. So the batch first tries without one, and returns NULL
 // if it has deleted the rows of all @p2 claims. Otherwise it rolls back, and repeats the DELETE with an OUTPUT clause.
-const releaseManyOnBabelfishSQL = head + declare + `;
+var releaseManyOnBabelfishSQL = head + declare + `;
 BEGIN TRANSACTION;
-DELETE FROM {table} ` + released + `;
+DELETE FROM {table}
+` + released + `;
 IF @@ROWCOUNT = @p2
 BEGIN
 	COMMIT TRANSACTION;
@@ -130,11 +135,17 @@ ELSE
 BEGIN
 	ROLLBACK TRANSACTION;
 	DECLARE @gone TABLE (Name NVARCHAR(200));
-	DELETE FROM {table} OUTPUT deleted.LeaseName INTO @gone (Name) ` + released + `;
-	SELECT Name FROM @gone;
+	DELETE FROM {table}
+	OUTPUT deleted.LeaseName INTO @gone (Name)
+	` + nested(1, released) + `;
+	SELECT Name
+	FROM @gone;
 END`
 
-const released = `FROM ` + claimsToRelease + ` WHERE LeaseName {= c.n} AND {expiry} > @now AND ` + releasable
+const released = `FROM ` + claimsToRelease + `
+WHERE LeaseName {= c.n}
+	AND {expiry} > @now
+	AND ` + releasable
 
 // warmParser makes a new Babelfish session parse the common statements without running them. It does nothing on other
 // servers. Each Babelfish session has its own parser, which is slow the first time that it sees a kind of statement.

@@ -10,22 +10,22 @@ import (
 
 // operations holds the calls that can be batched.
 type operations struct {
-	inserts, turns, handoffs *sqlpool.Operation[store.Claim, attempt]
-	nexts, laters            *sqlpool.Operation[lineUpdate, resultRow]
-	releases                 *sqlpool.Operation[store.Claim, deletion]
-	finishes                 *sqlpool.Operation[store.Claim, resultRow]
+	inserts, insertsAfterWait, handoffs *sqlpool.Operation[store.Claim, attempt]
+	nextWaiters, pollTimes              *sqlpool.Operation[lineUpdate, resultRow]
+	releases                            *sqlpool.Operation[store.Claim, deletion]
+	finishes                            *sqlpool.Operation[store.Claim, resultRow]
 }
 
 func newOperations(p *pool, sql *statements) operations {
 	claim := func(c store.Claim) store.Claim { return c }
 	return operations{
-		inserts:  newOperation(p, "acquire", budget.Ordinary, claim, sql.insertOne, insertMany),
-		turns:    newOperation(p, "acquire", budget.Ordinary, claim, sql.turnOne, insertMany),
-		handoffs: newOperation(p, "acquire", budget.Releasing, claim, sql.handoffOne, handoffMany), // an Unlock waits for it
-		nexts:    newOperation(p, "wait in line", budget.Ordinary, lineUpdate.claim, sql.nextOne, nextMany),
-		laters:   newOperation(p, "wait in line", budget.Ordinary, lineUpdate.claim, sql.laterOne, laterMany),
-		releases: newOperation(p, "release", budget.Releasing, claim, sql.releaseOne, releaseMany),
-		finishes: newOperation(p, "finish", budget.Releasing, claim, sql.finishOne, finishMany),
+		inserts:          newOperation(p, "acquire", budget.Ordinary, claim, sql.insertOne, insertMany),
+		insertsAfterWait: newOperation(p, "acquire", budget.Ordinary, claim, sql.turnOne, insertMany),
+		handoffs:         newOperation(p, "acquire", budget.Releasing, claim, sql.handoffOne, handoffMany), // an Unlock waits for it
+		nextWaiters:      newOperation(p, "wait in line", budget.Ordinary, lineUpdate.claim, sql.nextOne, setNextWaiterMany),
+		pollTimes:        newOperation(p, "wait in line", budget.Ordinary, lineUpdate.claim, sql.laterOne, schedulePollMany),
+		releases:         newOperation(p, "release", budget.Releasing, claim, sql.releaseOne, releaseMany),
+		finishes:         newOperation(p, "finish", budget.Releasing, claim, sql.finishOne, finishMany),
 	}
 }
 

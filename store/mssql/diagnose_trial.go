@@ -68,8 +68,8 @@ func (s *Store) forTrial(o operations) *Store {
 func (o operations) alwaysBatched() operations {
 	ofHints := func(err error) bool { return all(err).has(hints) }
 	return operations{
-		inserts: o.inserts.AlwaysBatched(ofHints), turns: o.turns.AlwaysBatched(ofHints), handoffs: o.handoffs.AlwaysBatched(ofHints),
-		nexts: o.nexts.AlwaysBatched(ofHints), laters: o.laters.AlwaysBatched(ofHints),
+		inserts: o.inserts.AlwaysBatched(ofHints), insertsAfterWait: o.insertsAfterWait.AlwaysBatched(ofHints), handoffs: o.handoffs.AlwaysBatched(ofHints),
+		nextWaiters: o.nextWaiters.AlwaysBatched(ofHints), pollTimes: o.pollTimes.AlwaysBatched(ofHints),
 		releases: o.releases.AlwaysBatched(ofHints), finishes: o.finishes.AlwaysBatched(ofHints),
 	}
 }
@@ -77,11 +77,11 @@ func (o operations) alwaysBatched() operations {
 func tryNextWaiter(ctx context.Context, scratch *doctor.Scratch) error {
 	s, next := scratch.Store.(*Store), scratch.Claim()
 	scratch.MayWrite(next.Place(), next.Owner)
-	row, err := s.nexts.Do(ctx, lineUpdate{nextWaiter: next.Place(), owner: next.Owner, at: time.Now(), lasts: next.TTL})
+	row, err := s.nextWaiters.Do(ctx, lineUpdate{nextWaiter: next.Place(), owner: next.Owner, at: time.Now(), lasts: next.TTL})
 	if err != nil {
 		return err
 	}
-	later, err := s.laters.Do(ctx, lineUpdate{nextWaiter: next.Place(), owner: scratch.Claim().Owner, at: row.now.Add(time.Second)})
+	later, err := s.pollTimes.Do(ctx, lineUpdate{nextWaiter: next.Place(), owner: scratch.Claim().Owner, at: row.now.Add(time.Second)})
 	if err == nil && (later.lease.Owner != next.Owner || !later.lease.Renewed.After(row.lease.Renewed)) {
 		return errors.New("the next-waiter row does not show its owner and the next poll")
 	}

@@ -20,9 +20,13 @@ import (
 // rangeSQL is listSQL for the names between @p1 and @p2. In a table that [Schema] has created, that is a range of the
 // primary key, so the statement neither reads other rows nor blocks on them. The parameters are copied into variables,
 // because a comparison with NVARCHAR(MAX) may cause a scan.
-const rangeSQL = head + declare + `, @after NVARCHAR(200) = @p1, @before NVARCHAR(200) = @p2;
-SELECT TOP (500) 1, @now, {columns} FROM {table}
-WHERE LeaseName COLLATE Latin1_General_100_BIN2 > @after AND LeaseName COLLATE Latin1_General_100_BIN2 < @before
+const rangeSQL = head + declare + `,
+	@after NVARCHAR(200) = @p1,
+	@before NVARCHAR(200) = @p2;
+SELECT TOP (500) 1, @now, {columns}
+FROM {table}
+WHERE LeaseName COLLATE Latin1_General_100_BIN2 > @after
+	AND LeaseName COLLATE Latin1_General_100_BIN2 < @before
 ORDER BY LeaseName COLLATE Latin1_General_100_BIN2;`
 
 // Get implements [store.Inspector].
@@ -146,15 +150,34 @@ func (s *Store) reopen(ctx context.Context, c store.Claim) (store.Lease, error) 
 // first column of the response says what kind of row it is. NOLOCK may show a grant that is later rolled back, which is
 // acceptable because the result is only a hint.
 const surveySQL = head + declare + `;
-SELECT TOP (1) 0, @now, {columns} FROM ` + liveSQL + ` ORDER BY l.AcquiredAtUtc DESC {one plan};
-SELECT TOP (1) 1, @now, {columns} FROM ` + liveSQL + ` ORDER BY {expiry} {one plan};
-SELECT 2, @now, c.n, N'', @now, @now, @now, N'' FROM OPENJSON(@p1) WITH (n NVARCHAR(200), p NVARCHAR(200)) AS c
-WHERE NOT EXISTS (SELECT 1 FROM {table} AS l WITH (NOLOCK, FORCESEEK) WHERE l.LeaseName {= c.n} AND {expiry} > @now)
-	AND NOT EXISTS (SELECT 1 FROM {table} AS l WITH (NOLOCK, FORCESEEK) WHERE l.LeaseName {= c.p}
-		AND {expiry} > @now AND {expiry} <= DATEADD(millisecond, @p2, @now)) {one plan};`
+SELECT TOP (1) 0, @now, {columns}
+FROM ` + liveSQL + `
+ORDER BY l.AcquiredAtUtc DESC
+{one plan};
+SELECT TOP (1) 1, @now, {columns}
+FROM ` + liveSQL + `
+ORDER BY {expiry}
+{one plan};
+SELECT 2, @now, c.n, N'', @now, @now, @now, N''
+FROM OPENJSON(@p1) WITH (n NVARCHAR(200), p NVARCHAR(200)) AS c
+WHERE NOT EXISTS (
+	SELECT 1
+	FROM {table} AS l WITH (NOLOCK, FORCESEEK)
+	WHERE l.LeaseName {= c.n}
+		AND {expiry} > @now
+) AND NOT EXISTS (
+	SELECT 1
+	FROM {table} AS l WITH (NOLOCK, FORCESEEK)
+	WHERE l.LeaseName {= c.p}
+		AND {expiry} > @now
+		AND {expiry} <= DATEADD(millisecond, @p2, @now)
+)
+{one plan};`
 
 const liveSQL = `OPENJSON(@p1) WITH (n NVARCHAR(200)) AS c
-INNER LOOP JOIN {table} AS l WITH (NOLOCK, FORCESEEK) ON l.LeaseName {= c.n} WHERE {expiry} > @now`
+INNER LOOP JOIN {table} AS l WITH (NOLOCK, FORCESEEK)
+	ON l.LeaseName {= c.n}
+WHERE {expiry} > @now`
 
 // unmask rewrites surveySQL for names that are masked.
 var unmask = strings.NewReplacer("c.n", unmaskSQL("c.n", 200), "c.p", unmaskSQL("c.p", 200))

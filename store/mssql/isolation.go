@@ -7,7 +7,9 @@ import (
 )
 
 // isolationSQL needs no permission, because every login may see its own session.
-const isolationSQL = `SELECT transaction_isolation_level FROM sys.dm_exec_sessions WHERE session_id = @@SPID`
+const isolationSQL = `SELECT transaction_isolation_level
+FROM sys.dm_exec_sessions
+WHERE session_id = @@SPID`
 
 // isolationLevels has the meanings of the result of isolationSQL.
 var isolationLevels = map[int]sql.IsolationLevel{

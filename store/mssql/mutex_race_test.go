@@ -121,7 +121,7 @@ func TestTokenRace(t *testing.T) {
 	t.Parallel()
 	for name, statement := range map[string]string{
 		"of two insertions": "INSERT INTO [lease].[Leases]",
-		"of two takeovers":  "(READCOMMITTEDLOCK) SET OwnerInstanceId",
+		"of two takeovers":  "(READCOMMITTEDLOCK)\nSET OwnerInstanceId",
 	} {
 		bubble(t, name, func(t *testing.T) {
 			sim := server(t)

@@ -53,7 +53,7 @@ func TestRenewalThatIsOvertakenDoesNotDenyItsWrite(t *testing.T) {
 		}
 		renewal("alone", "SELECT 1, @now, @stored", nil, a)
 		renewal("one by one", "SELECT @done, @n,", store.ErrUnclear, a, b)
-		renewal("together", "Ordinal FROM @rows", nil, a, b)
+		renewal("together", "Ordinal\nFROM @rows", nil, a, b)
 	}
 }
 

@@ -20,7 +20,9 @@ import (
 
 // schemaSQL creates whatever is missing, and changes nothing else. The application lock makes it safe for many sessions
 // to run the script at once, and is released when the transaction ends.
-const schemaSQL = settingsSQL + `SET LOCK_TIMEOUT 10000;
+//
+// The settings share the first line, because users keep this script in their migrations, where it should not change.
+var schemaSQL = strings.ReplaceAll(settingsSQL, "\n", " ") + `SET LOCK_TIMEOUT 10000;
 BEGIN TRANSACTION;
 DECLARE @locked INT;
 EXEC @locked = sp_getapplock @Resource = N'leasehold schema', @LockMode = N'Exclusive', @LockOwner = N'Transaction', @LockTimeout = 10000;
@@ -88,23 +90,45 @@ func Grants(cfg Config, principal string) (string, error) {
 }
 
 const (
-	columnsSQL = settingsSQL + `SELECT c.name, y.name, c.max_length, c.scale, c.is_nullable, c.default_object_id, c.is_identity, c.is_computed,
-	c.generated_always_type
-	FROM sys.columns AS c JOIN sys.types AS y ON y.user_type_id = c.user_type_id WHERE c.object_id = OBJECT_ID(@p1) ORDER BY c.column_id;`
+	columnsSQL = settingsSQL + `SELECT c.name, y.name, c.max_length, c.scale, c.is_nullable,
+	c.default_object_id, c.is_identity, c.is_computed, c.generated_always_type
+FROM sys.columns AS c
+JOIN sys.types AS y
+	ON y.user_type_id = c.user_type_id
+WHERE c.object_id = OBJECT_ID(@p1)
+ORDER BY c.column_id;`
 
 	// keysSQL lists the columns of all unique indexes, as pairs of index and column.
-	keysSQL = settingsSQL + `SELECT i.index_id, c.name FROM sys.indexes AS i
-	JOIN sys.index_columns AS k ON k.object_id = i.object_id AND k.index_id = i.index_id
-	JOIN sys.columns AS c ON c.object_id = k.object_id AND c.column_id = k.column_id
-	WHERE i.object_id = OBJECT_ID(@p1) AND i.is_unique = 1 AND i.has_filter = 0 AND i.is_disabled = 0 AND k.is_included_column = 0;`
+	keysSQL = settingsSQL + `SELECT i.index_id, c.name
+FROM sys.indexes AS i
+JOIN sys.index_columns AS k
+	ON k.object_id = i.object_id
+	AND k.index_id = i.index_id
+JOIN sys.columns AS c
+	ON c.object_id = k.object_id
+	AND c.column_id = k.column_id
+WHERE i.object_id = OBJECT_ID(@p1)
+	AND i.is_unique = 1
+	AND i.has_filter = 0
+	AND i.is_disabled = 0
+	AND k.is_included_column = 0;`
 
-	triggersSQL = settingsSQL + `SELECT name FROM sys.triggers
-	WHERE parent_id = OBJECT_ID(@p1) AND is_instead_of_trigger = 1 AND is_disabled = 0 ORDER BY name;`
+	triggersSQL = settingsSQL + `SELECT name
+FROM sys.triggers
+WHERE parent_id = OBJECT_ID(@p1)
+	AND is_instead_of_trigger = 1
+	AND is_disabled = 0
+ORDER BY name;`
 
 	databaseSQL = settingsSQL + `DECLARE @any NVARCHAR(1) = @p1;
-SELECT compatibility_level, delayed_durability_desc, collation_name, is_read_committed_snapshot_on, snapshot_isolation_state_desc,
+SELECT compatibility_level,
+	delayed_durability_desc,
+	collation_name,
+	is_read_committed_snapshot_on,
+	snapshot_isolation_state_desc,
 	CASE WHEN CAST(SERVERPROPERTY('Babelfish') AS NVARCHAR(20)) = N'1' THEN 1 ELSE 0 END
-FROM sys.databases WHERE name = DB_NAME();`
+FROM sys.databases
+WHERE name = DB_NAME();`
 )
 
 // EnsureSchema creates the table and its schema if they are missing. If the table exists, EnsureSchema checks it

@@ -38,7 +38,7 @@ func allTexts(t table) map[string]string {
 // TestOnlyTheSweepCanUseTheIndexOfExpiries reads the texts, because the simulated server has no such index. TestRealServer
 // checks the plans.
 func TestOnlyTheSweepCanUseTheIndexOfExpiries(t *testing.T) {
-	seekable := regexp.MustCompile(`(WHERE|AND|OR|BY) \(?(\w+\.)?ExpiresAtUtc\b`)
+	seekable := regexp.MustCompile(`(WHERE|AND|OR|BY)[\s(]+(\w+\.)?ExpiresAtUtc\b`)
 	for name, text := range allTexts(table{"lease", "Leases"}) {
 		text = strings.ReplaceAll(text, "l.ExpiresAtUtc < l.AcquiredAtUtc", "") // no index can compare two columns
 		want := 0

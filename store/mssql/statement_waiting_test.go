@@ -52,13 +52,13 @@ func TestTheTurnOfTheNextClaim(t *testing.T) {
 		sim := server(t)
 		st, holder, next := inLine(t, sim)
 		require.NoError(t, release(t, st, holder).Err)
-		locked := sim.Node.Fail(engine.BeforeStatement, engine.Match{Contains: "WHERE LeaseName = @waiter_row AND ("}, -1, sqlerr.LockTimeout())
+		locked := sim.Node.Fail(engine.BeforeStatement, engine.Match{Contains: "WHERE LeaseName = @waiter_row\n\t\tAND ("}, -1, sqlerr.LockTimeout())
 		grant(t, st, next)
 		assert.Equal(t, 2, locked.Hits())
 	})
 
 	// The claim sees the name free, because it reads without locks.
-	for name, waited := range map[string]time.Duration{"turnSQL": time.Second, "takeSQL": 0} {
+	for name, waited := range map[string]time.Duration{"insertAfterWaitSQL": time.Second, "takeOverSQL": 0} {
 		bubble(t, "waits for the commit of the release, with optimized locking: "+name, func(t *testing.T) {
 			sim := server(t)
 			sim.Node.SetOptimizedLocking(true)
@@ -166,7 +166,7 @@ func TestBatchedStatementsForContendedNames(t *testing.T) {
 // rows may expire between two steps.
 func contendedCases(t *testing.T, st *mssql.Store) {
 	const n = 60
-	var holders, nexts [n]store.Claim
+	var holders, nextWaiters [n]store.Claim
 	var leases [n]store.Lease
 	ask := func(c store.Claim) (held *store.HeldError) {
 		_, err := st.Acquire(t.Context(), c)
@@ -181,9 +181,9 @@ func contendedCases(t *testing.T, st *mssql.Store) {
 	})
 	began := time.Now()
 	atOnce(n, func(i int) {
-		nexts[i] = claim(holders[i].Name, time.Hour)
-		nexts[i].Waits, nexts[i].Waited = true, time.Duration(i%2)*store.MaxHold+time.Minute
-		assert.True(t, ask(nexts[i]).Next)
+		nextWaiters[i] = claim(holders[i].Name, time.Hour)
+		nextWaiters[i].Waits, nextWaiters[i].Waited = true, time.Duration(i%2)*store.MaxHold+time.Minute
+		assert.True(t, ask(nextWaiters[i]).Next)
 	})
 	var others [n]*store.HeldError
 	atOnce(n, func(i int) {
@@ -217,10 +217,10 @@ func contendedCases(t *testing.T, st *mssql.Store) {
 	done(t, holders[:], st.Renew)
 	done(t, holders[:], st.Release)
 	atOnce(n, func(i int) {
-		_, err := st.Acquire(t.Context(), nexts[i])
+		_, err := st.Acquire(t.Context(), nextWaiters[i])
 		assert.NoError(t, err)
 	})
-	done(t, nexts[:], st.Release)
+	done(t, nextWaiters[:], st.Release)
 }
 
 // near returns a server whose requests take a millisecond.

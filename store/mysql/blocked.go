@@ -19,46 +19,94 @@ import (
 const (
 	// tableProbeSQL takes the same table locks as a grant and commits, but touches no lease's row. The commit gets a
 	// GTID, so the probe runs only after a grant has tried to commit on the same server.
-	tableProbeSQL = `SET ` + begin + `DELETE FROM {table} WHERE FALSE;
-INSERT INTO {tokens} (token, slot) VALUES (1, CONNECTION_ID());
-DELETE FROM {tokens} WHERE token = 1 AND slot = CONNECTION_ID();` + commit + `SELECT 1, 1`
+	tableProbeSQL = `SET ` + begin + `
+DELETE FROM {table}
+WHERE FALSE;
+INSERT INTO {tokens} (token, slot)
+VALUES (1, CONNECTION_ID());
+DELETE FROM {tokens}
+WHERE token = 1
+	AND slot = CONNECTION_ID();` + commit + `
+SELECT 1, 1`
 
 	// awaitTablesSQL waits for the same table locks without writing. It misses a backup that blocks only commits, which
 	// commitBlockersSQL finds if MariaDB has its plugin metadata_lock_info.
-	awaitTablesSQL    = `SET ` + primaryOnly + `; SELECT 1, 1 FROM {table}, {tokens} WHERE FALSE FOR UPDATE`
-	commitBlockersSQL = `SELECT thread_id, 1 FROM information_schema.metadata_lock_info WHERE lock_mode = 'MDL_BACKUP_WAIT_COMMIT'`
+	awaitTablesSQL = `SET ` + primaryOnly + `;
+SELECT 1, 1
+FROM {table}, {tokens}
+WHERE FALSE
+FOR UPDATE`
+
+	commitBlockersSQL = `SELECT thread_id, 1
+FROM information_schema.metadata_lock_info
+WHERE lock_mode = 'MDL_BACKUP_WAIT_COMMIT'`
 
 	// lockedRowSQL finds a row that matches a condition and that another session has locked.
-	lockedRowSQL = `SET @name = %[3]s; SELECT l.name, 1 FROM %[1]s AS l WHERE CASE WHEN %[2]s
-	THEN (SELECT 1 FROM %[1]s AS k FORCE INDEX (PRIMARY) WHERE k.name = l.name FOR UPDATE SKIP LOCKED) IS NULL END AND %[2]s LIMIT 1`
+	lockedRowSQL = `SET @name = %[3]s;
+SELECT l.name, 1
+FROM %[1]s AS l
+WHERE CASE
+		WHEN %[2]s
+		THEN (
+			SELECT 1
+			FROM %[1]s AS k FORCE INDEX (PRIMARY)
+			WHERE k.name = l.name
+			FOR UPDATE SKIP LOCKED
+		) IS NULL
+	END
+	AND %[2]s
+LIMIT 1`
 
 	// schemaHoldersSQL lists the sessions that hold a metadata lock on the tables. The second column is 1 if that lock
 	// blocks all writes. The statement needs SELECT on performance_schema, which only MySQL populates by default. A
 	// dump's READ LOCAL lock looks like a plain read there, except in table_handles.
-	schemaHoldersSQL = `SELECT t.processlist_id, MAX(m.lock_type NOT IN ('SHARED_READ', 'SHARED_WRITE', 'SHARED_HIGH_PRIO')
-	OR m.lock_type = 'SHARED_READ' AND EXISTS (SELECT 1 FROM performance_schema.table_handles AS h WHERE h.owner_thread_id = m.owner_thread_id
-		AND h.object_schema = m.object_schema AND h.object_name = m.object_name AND h.external_lock IS NOT NULL))
-FROM performance_schema.metadata_locks AS m JOIN performance_schema.threads AS t ON t.thread_id = m.owner_thread_id
-WHERE t.processlist_id IS NOT NULL AND (m.object_type = 'TABLE' AND m.object_schema = %s AND m.object_name IN (%s, %s)
-	OR m.object_type IN ('GLOBAL', 'COMMIT') AND m.lock_type = 'SHARED' OR m.lock_type RLIKE '` + backupModes + `')
+	schemaHoldersSQL = `SELECT t.processlist_id, MAX(
+	m.lock_type NOT IN ('SHARED_READ', 'SHARED_WRITE', 'SHARED_HIGH_PRIO')
+	OR m.lock_type = 'SHARED_READ' AND EXISTS (
+		SELECT 1
+		FROM performance_schema.table_handles AS h
+		WHERE h.owner_thread_id = m.owner_thread_id
+			AND h.object_schema = m.object_schema
+			AND h.object_name = m.object_name
+			AND h.external_lock IS NOT NULL
+	)
+)
+FROM performance_schema.metadata_locks AS m
+JOIN performance_schema.threads AS t
+	ON t.thread_id = m.owner_thread_id
+WHERE t.processlist_id IS NOT NULL
+	AND (m.object_type = 'TABLE' AND m.object_schema = %s AND m.object_name IN (%s, %s)
+		OR m.object_type IN ('GLOBAL', 'COMMIT') AND m.lock_type = 'SHARED'
+		OR m.lock_type RLIKE '` + backupModes + `')
 GROUP BY t.processlist_id`
 
 	// pluginHoldersSQL is schemaHoldersSQL for MariaDB with its plugin metadata_lock_info.
 	pluginHoldersSQL = `SELECT thread_id, MAX(lock_mode NOT IN ('MDL_SHARED_READ', 'MDL_SHARED_WRITE', 'MDL_SHARED_HIGH_PRIO'))
 FROM information_schema.metadata_lock_info
-WHERE table_schema = %s AND table_name IN (%s, %s) OR lock_mode RLIKE '` + backupModes + `' GROUP BY thread_id`
-	pluginSQL = `SELECT plugin_name, plugin_status FROM information_schema.plugins WHERE plugin_name = 'METADATA_LOCK_INFO'`
+WHERE table_schema = %s AND table_name IN (%s, %s)
+	OR lock_mode RLIKE '` + backupModes + `'
+GROUP BY thread_id`
+
+	pluginSQL = `SELECT plugin_name, plugin_status
+FROM information_schema.plugins
+WHERE plugin_name = 'METADATA_LOCK_INFO'`
 
 	// backupModes are MariaDB's locks for FLUSH TABLES WITH READ LOCK and BACKUP STAGE BLOCK_COMMIT.
 	backupModes = `BACKUP_(FTWRL|WAIT_COMMIT)`
 
 	// sessionsSQL lists sessions. Those of other users are visible only with the PROCESS privilege.
-	sessionsSQL = `SELECT p.id, p.user, p.host, IF(p.command = 'Sleep', 'idle', 'active') FROM information_schema.processlist AS p `
+	sessionsSQL = `SELECT p.id, p.user, p.host, IF(p.command = 'Sleep', 'idle', 'active')
+FROM information_schema.processlist AS p
+`
 
 	// rowLockersSQL lists the transactions that have locked rows of any table. It omits the store's own transactions,
 	// which it recognizes by the variables @name and @claims.
-	rowLockersSQL = sessionsSQL + `JOIN information_schema.innodb_trx AS t ON p.id = t.trx_mysql_thread_id
-	WHERE t.trx_rows_locked > 0 AND COALESCE(t.trx_query, '') NOT REGEXP '@claims|@name' %s ORDER BY t.trx_started LIMIT 20`
+	rowLockersSQL = sessionsSQL + `JOIN information_schema.innodb_trx AS t
+	ON p.id = t.trx_mysql_thread_id
+WHERE t.trx_rows_locked > 0
+	AND COALESCE(t.trx_query, '') NOT REGEXP '@claims|@name' %s
+ORDER BY t.trx_started
+LIMIT 20`
 )
 
 const (

@@ -51,8 +51,14 @@ func (n node) Look(ctx context.Context, leases []store.Lease, grants bool) (serv
 	return l, err
 }
 
-const describeSQL = `SELECT ` + nodeName + `, NOT ` + writable + `, UTC_TIMESTAMP(6), VERSION(), DATABASE(), CURRENT_USER(),
-	@@global.innodb_flush_log_at_trx_commit, IF(@@global.log_bin, @@global.sync_binlog, 1)`
+const describeSQL = `SELECT ` + nodeName + `,
+	NOT ` + writable + `,
+	UTC_TIMESTAMP(6),
+	VERSION(),
+	DATABASE(),
+	CURRENT_USER(),
+	@@global.innodb_flush_log_at_trx_commit,
+	IF(@@global.log_bin, @@global.sync_binlog, 1)`
 
 // Describe implements [server.Node].
 func (n node) Describe(ctx context.Context) (d server.Description, err error) {

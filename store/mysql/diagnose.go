@@ -19,28 +19,49 @@ import (
 )
 
 const (
-	settingsSQL = `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', 'max_allowed_packet',
+	settingsSQL = `SHOW GLOBAL VARIABLES
+WHERE Variable_name IN (
+	'log_bin', 'binlog_format', 'max_allowed_packet',
 	'transaction_isolation', 'tx_isolation',
-	'group_replication_group_name', 'group_replication_consistency')`
+	'group_replication_group_name', 'group_replication_consistency'
+)`
 
 	// replicationSQL and threadsSQL look for replication. Every user may read the status, but MySQL counts only
 	// semisynchronous replicas there. The process list shows the others, but only to a user with the PROCESS privilege.
-	replicationSQL = `SHOW GLOBAL STATUS WHERE Variable_name IN ('Slaves_connected', 'Rpl_semi_sync_source_clients', 'Rpl_semi_sync_master_clients', 'Slave_running')
+	replicationSQL = `SHOW GLOBAL STATUS
+WHERE Variable_name IN ('Slaves_connected', 'Rpl_semi_sync_source_clients', 'Rpl_semi_sync_master_clients', 'Slave_running')
 	AND Value NOT IN ('0', 'OFF')`
-	threadsSQL = `SELECT IF(command LIKE 'Binlog Dump%', 'Slaves_connected', 'Slave_running'), 1 FROM information_schema.processlist
-	WHERE command LIKE 'Binlog Dump%' OR user = 'system user' AND state LIKE '%relay log%'`
+
+	threadsSQL = `SELECT IF(command LIKE 'Binlog Dump%', 'Slaves_connected', 'Slave_running'), 1
+FROM information_schema.processlist
+WHERE command LIKE 'Binlog Dump%'
+	OR user = 'system user' AND state LIKE '%relay log%'`
 
 	// followedSQL finds a replica by its GTIDs, even if its threads are stopped or hidden from this user. Each server runs
 	// only one of the two comments.
-	followedSQL = `SELECT 1, 1 FROM DUAL WHERE FALSE
-	/*M! OR @@gtid_slave_pos <> '' AND @@gtid_slave_pos = @@gtid_current_pos AND @@log_bin */
-	/*!80000 OR @@global.gtid_executed <> '' AND LOCATE(@@server_uuid, @@global.gtid_executed) = 0 AND @@global.gtid_mode = 'ON' */`
+	followedSQL = `SELECT 1, 1
+FROM DUAL
+WHERE FALSE
+	/*M! OR @@gtid_slave_pos <> ''
+		AND @@gtid_slave_pos = @@gtid_current_pos
+		AND @@log_bin */
+	/*!80000 OR @@global.gtid_executed <> ''
+		AND LOCATE(@@server_uuid, @@global.gtid_executed) = 0
+		AND @@global.gtid_mode = 'ON' */`
 
 	// connectionsSQL needs no privilege. The process list does not say which program a connection belongs to.
 	connectionsSQL = `SHOW GLOBAL STATUS LIKE 'Threads_connected';
-	SELECT 'server', @@max_connections UNION ALL SELECT 'user', @@max_user_connections
-	UNION ALL SELECT 'own', COUNT(*) FROM information_schema.processlist
-		WHERE user = (SELECT user FROM information_schema.processlist WHERE id = CONNECTION_ID())`
+SELECT 'server', @@max_connections
+UNION ALL
+SELECT 'user', @@max_user_connections
+UNION ALL
+SELECT 'own', COUNT(*)
+FROM information_schema.processlist
+WHERE user = (
+	SELECT user
+	FROM information_schema.processlist
+	WHERE id = CONNECTION_ID()
+)`
 )
 
 // Diagnose implements [store.Diagnoser]. After the checks of [Store.DiagnoseReadOnly], it tries everything that locks

@@ -36,7 +36,7 @@ func (s *Store) ExecuteSQL() string { return frequentBlocks(s.table)[0].execute 
 // UseLists makes a Store use the list form of each batch even for a single claim.
 func (s *Store) UseLists() {
 	batches := []*batchText{&s.renewals, &s.lockedRenewal, &s.get}
-	for _, w := range []*write{s.inserts, s.polls, s.turns, s.takeovers, s.handoffs, s.nexts, s.laters, s.releases, s.finishes} {
+	for _, w := range []*write{s.inserts, s.polls, s.insertsAfterWait, s.takeovers, s.handoffs, s.nextWaiters, s.pollTimes, s.releases, s.finishes} {
 		batches = append(batches, &w.skipping, &w.waiting)
 	}
 	for _, t := range batches {

@@ -13,17 +13,17 @@ func (s *Store) Queues() bool { return true }
 // changed since the claim read it. An error does not matter, because the claim soon polls again.
 func (s *Store) getInLine(ctx context.Context, c store.Claim, d store.Decision, seen store.Lease) bool {
 	if !d.Refusal.Next {
-		_, _ = s.laters.do(ctx, entry{name: c.Place(), ttl: d.Refusal.Again})
+		_, _ = s.pollTimes.do(ctx, entry{name: c.Place(), ttl: d.Refusal.Again})
 		return true
 	}
-	a, err := s.nexts.do(ctx, entry{name: c.Place(), owner: c.Owner, other: seen.Owner, waited: c.Waited, ttl: d.Place.Left})
+	a, err := s.nextWaiters.do(ctx, entry{name: c.Place(), owner: c.Owner, other: seen.Owner, waited: c.Waited, ttl: d.Place.Left})
 	if err != nil {
 		d.Refusal.Again = 0 // without a next-waiter row, it must not poll slowly
 	}
 	return err != nil || a.row.Owner == c.Owner
 }
 
-// isUnchanged implements [write.due] for nextSQL.
+// isUnchanged implements [write.due] for setNextWaiterSQL.
 func isUnchanged(c entry, a attempt) bool { return a.row.Owner == c.other }
 
 // leaveLine deletes an owner's next-waiter row if an attempt still shows it. If that fails, the row soon expires.

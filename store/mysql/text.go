@@ -55,7 +55,7 @@ var oneClaim = form{
 var manyClaims = form{
 	name: `UNHEX(c.name)`, owner: `UNHEX(c.owner)`, other: `UNHEX(c.other)`, note: `UNHEX(c.note)`, ttl: `c.ttl`, waited: `c.waited`,
 	nextWaiter: `IF(c.waiter_row = '', CONCAT({waiter prefix}, UNHEX(c.name)), UNHEX(c.waiter_row))`,
-	claims:     `{claims}`, join: `{claims} STRAIGHT_JOIN `,
+	claims:     `{claims}`, join: "{claims}\nSTRAIGHT_JOIN ",
 	numbers: `GROUP_CONCAT(c.i)`, isChosen: `FIND_IN_SET(c.i, @chosen)`, isNextWaiter: `FIND_IN_SET(c.i, @next_waiters)`,
 	noOther: `c.other = ''`, otherDiffers: `c.other <> c.owner`,
 }
@@ -82,7 +82,7 @@ func claimsFor(statement string) string {
 			list = append(list, fmt.Sprintf("%s %s PATH '$[%d]'", c.name, c.kind, i))
 		}
 	}
-	return "JSON_TABLE(@claims, '$[*]' COLUMNS (" + strings.Join(list, ", ") + ")) AS c"
+	return "JSON_TABLE(@claims, '$[*]' COLUMNS (\n\t" + strings.Join(list, ",\n\t") + "\n)) AS c"
 }
 
 // fill replaces the placeholders in a batch.

@@ -58,7 +58,14 @@ func newRequest(claims []entry) request {
 // the batch.
 func (q request) with(t batchText) string {
 	if len(q.claims) == 1 {
-		const variables = "SET @name = X'%x', @waiter_row = X'%x', @owner = X'%x', @other = X'%x', @note = X'%x', @ttl = %d, @waited = %d, "
+		const variables = `SET @name = X'%x',
+	@waiter_row = X'%x',
+	@owner = X'%x',
+	@other = X'%x',
+	@note = X'%x',
+	@ttl = %d,
+	@waited = %d,
+	`
 		return string(appendClaim(nil, variables, &q.claims[0], q.claims[0].nextWaiter())) + t.one
 	}
 	b := append(make([]byte, 0, len(t.many)+256*len(q.claims)), "SET @claims = '["...)
@@ -73,7 +80,7 @@ func (q request) with(t batchText) string {
 		}
 		b = appendClaim(b, `["%x","%x","%x","%x","%x",%d,%d]`, c, nextWaiter)
 	}
-	return string(append(append(b, "]', "...), t.many...))
+	return string(append(append(b, "]',\n\t"...), t.many...))
 }
 
 func appendClaim(b []byte, format string, c *entry, nextWaiter string) []byte {

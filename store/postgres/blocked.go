@@ -11,7 +11,11 @@ import (
 
 // Every user may read pg_locks, but sees little about the sessions of other users.
 const (
-	sessionColumns = `a.pid, coalesce(a.usename, ''), coalesce(a.application_name, ''), coalesce(host(a.client_addr), ''), coalesce(a.state, ''),
+	sessionColumns = `a.pid,
+	coalesce(a.usename, ''),
+	coalesce(a.application_name, ''),
+	coalesce(host(a.client_addr), ''),
+	coalesce(a.state, ''),
 	coalesce(a.backend_xid::text, '')`
 
 	// wholeTable matches the lock modes that block every write to the table.
@@ -21,31 +25,64 @@ const (
 // lockersSQL lists the sessions that have locked the whole table $1, or may have locked some of its rows. It omits
 // statements that have only just begun, and sessions that are themselves waiting, unless they hold the whole table.
 const lockersSQL = `WITH locks AS MATERIALIZED (SELECT * FROM pg_locks)
-SELECT ` + sessionColumns + `, l.whole
-FROM pg_stat_activity AS a JOIN (
-	SELECT pid, bool_or(` + wholeTable + `) AS whole FROM locks
-	WHERE relation = to_regclass($1) AND granted AND mode NOT IN ('AccessShareLock', 'ShareUpdateExclusiveLock') GROUP BY pid
+SELECT ` + sessionColumns + `,
+	l.whole
+FROM pg_stat_activity AS a
+JOIN (
+	SELECT pid, bool_or(` + wholeTable + `) AS whole
+	FROM locks
+	WHERE relation = to_regclass($1)
+		AND granted
+		AND mode NOT IN ('AccessShareLock', 'ShareUpdateExclusiveLock')
+	GROUP BY pid
 ) AS l USING (pid)
-WHERE a.datname = current_database() AND (a.state <> 'active' OR a.xact_start < now() - interval '1 s') IS NOT FALSE
-	AND (l.whole OR NOT EXISTS (SELECT FROM locks AS w WHERE w.pid = a.pid AND NOT w.granted))
-ORDER BY l.whole DESC, a.xact_start, a.pid LIMIT 20`
+WHERE a.datname = current_database()
+	AND (a.state <> 'active' OR a.xact_start < now() - interval '1 s') IS NOT FALSE
+	AND (l.whole OR NOT EXISTS (
+		SELECT
+		FROM locks AS w
+		WHERE w.pid = a.pid
+			AND NOT w.granted
+	))
+ORDER BY l.whole DESC, a.xact_start, a.pid
+LIMIT 20`
 
 // waiterSQL finds a session that is waiting to lock the whole table $1, as VACUUM FULL does during a backup. The
 // following rows are the sessions for which it waits.
-const waiterSQL = `SELECT ` + sessionColumns + `, a.pid = waiter.pid AS whole
+const waiterSQL = `SELECT ` + sessionColumns + `,
+	a.pid = waiter.pid AS whole
 FROM pg_stat_activity AS a, (
-	SELECT pid, pg_blocking_pids(pid) AS blockers FROM pg_locks JOIN pg_stat_activity USING (pid)
-	WHERE relation = to_regclass($1) AND datname = current_database() AND NOT granted AND ` + wholeTable + `
-	ORDER BY query_start, pid LIMIT 1
+	SELECT pid, pg_blocking_pids(pid) AS blockers
+	FROM pg_locks
+	JOIN pg_stat_activity USING (pid)
+	WHERE relation = to_regclass($1)
+		AND datname = current_database()
+		AND NOT granted
+		AND ` + wholeTable + `
+	ORDER BY query_start, pid
+	LIMIT 1
 ) AS waiter
-WHERE a.pid = waiter.pid OR a.pid = ANY (waiter.blockers) ORDER BY whole DESC, a.xact_start, a.pid LIMIT 20`
+WHERE a.pid = waiter.pid
+	OR a.pid = ANY (waiter.blockers)
+ORDER BY whole DESC, a.xact_start, a.pid
+LIMIT 20`
 
 // lockedRowSQL finds a row that another session has locked. It checks the row of the name $1, or all expired rows if $1
 // is empty. The row's xmax identifies the locking transaction, unless several transactions have locked the row.
-const lockedRowSQL = `SELECT l.name, l.xmax::text FROM {table} AS l
-WHERE CASE WHEN l.name = $1 OR $1 = '' AND l.expires <= clock_timestamp() AND l.xmax::text <> '0'
-	THEN NOT EXISTS (SELECT FROM {table} AS k WHERE k.name = l.name FOR UPDATE SKIP LOCKED) END
-	AND (l.name = $1 OR $1 = '') LIMIT 1`
+const lockedRowSQL = `SELECT l.name, l.xmax::text
+FROM {table} AS l
+WHERE CASE
+		WHEN l.name = $1
+			OR $1 = '' AND l.expires <= clock_timestamp() AND l.xmax::text <> '0'
+		THEN NOT EXISTS (
+			SELECT
+			FROM {table} AS k
+			WHERE k.name = l.name
+			FOR UPDATE SKIP LOCKED
+		)
+	END
+	AND (l.name = $1 OR $1 = '')
+LIMIT 1`
 
 // CheckBlocked returns an error of class [store.ErrUnavailable] if another session prevents the lock from being
 // acquired. That session may have an open transaction, for example after [Store.Fence] without a commit, or may hold or

@@ -21,7 +21,12 @@ import (
 // because either could change between two statements. LIMIT 1 makes the planner look up each row by its key.
 const lookSQL = `SELECT pg_postmaster_start_time(), pg_is_in_recovery(), c.n, l.expires
 FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS c (name, owner, n)
-LEFT JOIN LATERAL (SELECT owner, expires FROM {table} WHERE name = c.name LIMIT 1) AS l ON l.owner = c.owner`
+LEFT JOIN LATERAL (
+	SELECT owner, expires
+	FROM {table}
+	WHERE name = c.name
+	LIMIT 1
+) AS l ON l.owner = c.owner`
 
 const naming = "list every node that can become primary once, with a connection string of its own"
 

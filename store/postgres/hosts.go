@@ -225,9 +225,14 @@ func (s *Store) prepareRead(ctx context.Context) {
 func testCommitSQL(t table, name string) string {
 	return fmt.Sprintf(`SELECT `+durable+`;
 INSERT INTO %[1]s (name, owner, acquired, renewed, expires)
-	SELECT '%[2]s', 'probe', now(), now(), now()
-	WHERE NOT EXISTS (SELECT FROM pg_subscription_rel WHERE srrelid = to_regclass(%[3]s));
-DELETE FROM %[1]s WHERE name = '%[2]s'`, t, name, literal(t.String()))
+SELECT '%[2]s', 'probe', now(), now(), now()
+WHERE NOT EXISTS (
+	SELECT
+	FROM pg_subscription_rel
+	WHERE srrelid = to_regclass(%[3]s)
+);
+DELETE FROM %[1]s
+WHERE name = '%[2]s'`, t, name, literal(t.String()))
 }
 
 // testCommit implements [hosts.Session.Commit]. If the server refuses the statement for any reason, the test passes

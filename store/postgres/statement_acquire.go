@@ -12,7 +12,11 @@ const waiterRowSQL = `coalesce(nullif(c.waiter_row, ''), {waiter prefix} || c.wa
 // claimsSQL has a row for each claim that asks for a name. It sets the lock timeout to $6.
 const claimsSQL = `(
 	SELECT now, unnest($1::text[]), unnest($2::text[]), unnest($3::bigint[]), unnest($4::text[]), unnest($5::text[])
-	FROM (SELECT clock_timestamp() AS now, set_config('lock_timeout', $6, true), {durable}) AS clock
+	FROM (
+		SELECT clock_timestamp() AS now,
+			set_config('lock_timeout', $6, true),
+			{durable}
+	) AS clock
 ) AS c (now, wanted, claimant, ttl, note, waiter_row)`
 
 // insertSQL grants the names that have neither a row nor a next waiter. All other claims are missing from its result.
@@ -20,9 +24,16 @@ const claimsSQL = `(
 //
 // It locks no existing row, so it can only wait for an insert that another session has not committed yet.
 const insertSQL = `INSERT INTO {table} ({columns})
-SELECT wanted, claimant, now, now, now + ttl * interval '1 ms', nullif(note, '') FROM ` + claimsSQL + `
-WHERE (SELECT p.owner FROM {table} AS p WHERE p.name = ` + waiterRowSQL + `) IS NULL ORDER BY wanted COLLATE "C"
-ON CONFLICT (name) DO NOTHING RETURNING 'granted', renewed, {columns}, nextval({tokens})`
+SELECT wanted, claimant, now, now, now + ttl * interval '1 ms', nullif(note, '')
+FROM ` + claimsSQL + `
+WHERE (
+	SELECT p.owner
+	FROM {table} AS p
+	WHERE p.name = ` + waiterRowSQL + `
+) IS NULL
+ORDER BY wanted COLLATE "C"
+ON CONFLICT (name) DO NOTHING
+RETURNING 'granted', renewed, {columns}, nextval({tokens})`
 
 // grantSQL decides the common cases of claims that will not wait. It grants a name that has no next waiter, and whose
 // row is missing or expired. It also returns the live rows of other owners. All other claims are missing from its
@@ -30,19 +41,45 @@ ON CONFLICT (name) DO NOTHING RETURNING 'granted', renewed, {columns}, nextval({
 //
 // It skips locked rows. It can only wait, for at most $6, for a row that another session has written since the
 // statement began or has not committed yet.
-const grantSQL = `WITH seen AS MATERIALIZED (
-	SELECT c.*, l.* FROM ` + claimsSQL + `
-	LEFT JOIN LATERAL (SELECT {columns of l} FROM {table} AS l WHERE l.name = c.wanted LIMIT 1) AS l ON true
+var grantSQL = `WITH seen AS MATERIALIZED (
+	SELECT c.*, l.*
+	FROM ` + nested(claimsSQL) + `
+	LEFT JOIN LATERAL (
+		SELECT {columns of l}
+		FROM {table} AS l
+		WHERE l.name = c.wanted
+		LIMIT 1
+	) AS l ON true
 ), granted AS (
-	INSERT INTO {table} AS l ({columns}) SELECT wanted, claimant, now, now, now + ttl * interval '1 ms', nullif(note, '') FROM seen AS c
-	WHERE (SELECT p.owner FROM {table} AS p WHERE p.name = ` + waiterRowSQL + `) IS NULL
-		AND (c.name IS NULL OR (SELECT true FROM {table} AS l WHERE l.name = c.wanted AND l.expires <= c.now FOR UPDATE SKIP LOCKED))
+	INSERT INTO {table} AS l ({columns})
+	SELECT wanted, claimant, now, now, now + ttl * interval '1 ms', nullif(note, '')
+	FROM seen AS c
+	WHERE (
+			SELECT p.owner
+			FROM {table} AS p
+			WHERE p.name = ` + waiterRowSQL + `
+		) IS NULL
+		AND (c.name IS NULL OR (
+			SELECT true
+			FROM {table} AS l
+			WHERE l.name = c.wanted
+				AND l.expires <= c.now
+			FOR UPDATE SKIP LOCKED
+		))
 	ORDER BY wanted COLLATE "C"
-	ON CONFLICT (name) DO UPDATE SET ({columns}) = ({columns of excluded}) WHERE l.expires <= excluded.renewed
+	ON CONFLICT (name) DO UPDATE
+	SET ({columns})
+		= ({columns of excluded})
+	WHERE l.expires <= excluded.renewed
 	RETURNING {columns of l}
 )
-SELECT 'granted', renewed, {columns}, nextval({tokens}) FROM granted
-UNION ALL SELECT 'held', now, {columns}, 0 FROM seen WHERE expires > now AND owner <> claimant`
+SELECT 'granted', renewed, {columns}, nextval({tokens})
+FROM granted
+UNION ALL
+SELECT 'held', now, {columns}, 0
+FROM seen
+WHERE expires > now
+	AND owner <> claimant`
 
 // pollSQL decides any claim that has no predecessor, in the same way as [store.Decide]. $7 says how long each claim
 // has waited, and $8 whether it will keep waiting. The statement has these parts:
@@ -66,73 +103,198 @@ UNION ALL SELECT 'held', now, {columns}, 0 FROM seen WHERE expires > now AND own
 // compare every pair of rows.
 const pollSQL = `WITH seen AS MATERIALIZED (
 	SELECT c.*, l.*, p.owner AS next, p.acquired AS next_since, p.expires AS next_expires,
-		CASE WHEN l.expires > c.now THEN CASE WHEN l.owner = c.claimant THEN 'free' WHEN starts_with(l.owner, {done}) THEN 'done' ELSE 'held' END
-			WHEN p.live AND p.owner <> c.claimant AND p.acquired <= c.since THEN 'reserved' ELSE 'free' END AS state,
-		slow, (p.live AND p.owner = c.claimant AND p.expires >= c.now + {waiter renew} AND NOT slow) IS TRUE AS still_next
+		CASE
+			WHEN l.expires > c.now THEN CASE
+				WHEN l.owner = c.claimant THEN 'free'
+				WHEN starts_with(l.owner, {done}) THEN 'done'
+				ELSE 'held'
+			END
+			WHEN p.live AND p.owner <> c.claimant AND p.acquired <= c.since THEN 'reserved'
+			ELSE 'free'
+		END AS state,
+		slow,
+		(p.live
+			AND p.owner = c.claimant
+			AND p.expires >= c.now + {waiter renew}
+			AND NOT slow) IS TRUE AS still_next
 	FROM (
-		SELECT now, wanted, claimant, ttl, note, ` + waiterRowSQL + ` COLLATE "C" AS waiter_row, now - waited * interval '1 ms' AS since, waits
-		FROM (SELECT clock_timestamp() AS now, set_config('lock_timeout', $6, true), {durable}) AS clock,
-			unnest($1::text[], $2::text[], $3::bigint[], $4::text[], $5::text[], $7::bigint[], $8::boolean[]) AS c (wanted, claimant, ttl, note, waiter_row, waited, waits)
-	) AS c LEFT JOIN LATERAL (SELECT {columns of l} FROM {table} AS l WHERE l.name = c.wanted LIMIT 1) AS l ON true
+		SELECT now, wanted, claimant, ttl, note,
+			` + waiterRowSQL + ` COLLATE "C" AS waiter_row,
+			now - waited * interval '1 ms' AS since,
+			waits
+		FROM (
+			SELECT clock_timestamp() AS now,
+				set_config('lock_timeout', $6, true),
+				{durable}
+		) AS clock,
+			unnest($1::text[], $2::text[], $3::bigint[], $4::text[], $5::text[], $7::bigint[], $8::boolean[])
+				AS c (wanted, claimant, ttl, note, waiter_row, waited, waits)
+	) AS c
 	LEFT JOIN LATERAL (
-		SELECT p.owner, p.acquired, p.expires, p.expires > c.now AND p.expires <= c.now + {longest waiter ttl} AS live FROM {table} AS p WHERE p.name = c.waiter_row LIMIT 1
+		SELECT {columns of l}
+		FROM {table} AS l
+		WHERE l.name = c.wanted
+		LIMIT 1
+	) AS l ON true
+	LEFT JOIN LATERAL (
+		SELECT p.owner, p.acquired, p.expires,
+			p.expires > c.now AND p.expires <= c.now + {longest waiter ttl} AS live
+		FROM {table} AS p
+		WHERE p.name = c.waiter_row
+		LIMIT 1
 	) AS p ON true,
-	LATERAL (SELECT (l.expires > c.now AND greatest(c.since, l.acquired) <= c.now - {slow after}) IS TRUE AS slow) AS r
+	LATERAL (
+		SELECT (l.expires > c.now AND greatest(c.since, l.acquired) <= c.now - {slow after}) IS TRUE AS slow
+	) AS r
 ), granted AS (
-	INSERT INTO {table} AS l ({columns}) SELECT wanted, claimant, now, now, now + ttl * interval '1 ms', nullif(note, '') FROM seen AS c
-	WHERE CASE WHEN state = 'free' THEN c.name IS NULL OR (SELECT true FROM {table} AS k WHERE k.name = c.wanted FOR UPDATE {skip}) END
+	INSERT INTO {table} AS l ({columns})
+	SELECT wanted, claimant, now, now, now + ttl * interval '1 ms', nullif(note, '')
+	FROM seen AS c
+	WHERE CASE
+		WHEN state = 'free'
+		THEN c.name IS NULL OR (
+			SELECT true
+			FROM {table} AS k
+			WHERE k.name = c.wanted
+			FOR UPDATE {skip}
+		)
+	END
 	ORDER BY wanted COLLATE "C"
-	ON CONFLICT (name) DO UPDATE SET name = excluded.name, owner = excluded.owner, renewed = excluded.renewed, metadata = excluded.metadata,
-		acquired = CASE WHEN l.expires > excluded.renewed THEN l.acquired ELSE excluded.acquired END, expires = {lasting}
-	WHERE l.expires <= excluded.renewed OR l.owner = excluded.owner
+	ON CONFLICT (name) DO UPDATE
+	SET name = excluded.name,
+		owner = excluded.owner,
+		renewed = excluded.renewed,
+		metadata = excluded.metadata,
+		acquired = CASE WHEN l.expires > excluded.renewed THEN l.acquired ELSE excluded.acquired END,
+		expires = {lasting}
+	WHERE l.expires <= excluded.renewed
+		OR l.owner = excluded.owner
 	RETURNING {columns of l}
 ), left_line AS (
-	DELETE FROM {table} WHERE name = ANY (ARRAY(
-		SELECT (SELECT p.name FROM {table} AS p WHERE p.name = c.waiter_row AND p.owner = c.claimant FOR UPDATE SKIP LOCKED)
-		FROM seen AS c WHERE c.next = c.claimant AND (c.wanted IN (SELECT name FROM granted)) IS TRUE
+	DELETE FROM {table}
+	WHERE name = ANY (ARRAY(
+		SELECT (
+			SELECT p.name
+			FROM {table} AS p
+			WHERE p.name = c.waiter_row
+				AND p.owner = c.claimant
+			FOR UPDATE SKIP LOCKED
+		)
+		FROM seen AS c
+		WHERE c.next = c.claimant
+			AND (c.wanted IN (SELECT name FROM granted)) IS TRUE
 	))
 ), refused AS MATERIALIZED (
-	SELECT DISTINCT ON (waiter_row) * FROM seen AS c
-	WHERE CASE WHEN waits AND state IN ('held', 'reserved') AND NOT still_next
-		THEN c.next IS NULL OR (SELECT true FROM {table} AS p WHERE p.name = c.waiter_row FOR NO KEY UPDATE SKIP LOCKED) END
+	SELECT DISTINCT ON (waiter_row) *
+	FROM seen AS c
+	WHERE CASE
+		WHEN waits AND state IN ('held', 'reserved') AND NOT still_next
+		THEN c.next IS NULL OR (
+			SELECT true
+			FROM {table} AS p
+			WHERE p.name = c.waiter_row
+			FOR NO KEY UPDATE SKIP LOCKED
+		)
+	END
 	ORDER BY waiter_row, since
 ), next_waiters AS (
-	INSERT INTO {table} AS p ({columns}) SELECT waiter_row, claimant, since, now, now + CASE WHEN slow THEN {longest waiter ttl} ELSE {waiter ttl} END, NULL FROM refused
-	ON CONFLICT (name) DO UPDATE SET owner = excluded.owner, acquired = excluded.acquired, expires = excluded.expires
-	WHERE p.owner = excluded.owner OR p.acquired > excluded.acquired OR p.expires <= excluded.renewed OR p.expires > excluded.renewed + {longest waiter ttl}
-		OR (p.name, p.owner) IN (SELECT waiter_row, owner FROM refused WHERE state = 'held')
+	INSERT INTO {table} AS p ({columns})
+	SELECT waiter_row, claimant, since, now,
+		now + CASE WHEN slow THEN {longest waiter ttl} ELSE {waiter ttl} END, NULL
+	FROM refused
+	ON CONFLICT (name) DO UPDATE
+	SET owner = excluded.owner,
+		acquired = excluded.acquired,
+		expires = excluded.expires
+	WHERE p.owner = excluded.owner
+		OR p.acquired > excluded.acquired
+		OR p.expires <= excluded.renewed
+		OR p.expires > excluded.renewed + {longest waiter ttl}
+		OR (p.name, p.owner) IN (
+			SELECT waiter_row, owner
+			FROM refused
+			WHERE state = 'held'
+		)
 	RETURNING p.name, p.owner
 ), poll_times AS (
-	UPDATE {table} AS p SET renewed = least(greatest(c.now + s.pause, p.renewed + least(s.pause, {longest pause}) / {steps}), c.now + {pause limit})
-	FROM refused AS c,
-		LATERAL (SELECT greatest(CASE WHEN c.slow THEN {slow pause} WHEN c.state = 'held' THEN least((c.now - c.acquired) * 3 / 4, {longest pause}) END,
-			{shortest pause}) AS pause) AS s
-	WHERE p.name = ANY (ARRAY[c.waiter_row]) AND c.waiter_row NOT IN (SELECT name FROM next_waiters)
+	UPDATE {table} AS p
+	SET renewed = least(
+		greatest(c.now + s.pause, p.renewed + least(s.pause, {longest pause}) / {steps}),
+		c.now + {pause limit}
+	)
+	FROM refused AS c, LATERAL (
+		SELECT greatest(
+			CASE
+				WHEN c.slow THEN {slow pause}
+				WHEN c.state = 'held' THEN least((c.now - c.acquired) * 3 / 4, {longest pause})
+			END,
+			{shortest pause}
+		) AS pause
+	) AS s
+	WHERE p.name = ANY (ARRAY[c.waiter_row])
+		AND c.waiter_row NOT IN (SELECT name FROM next_waiters)
 	RETURNING c.*, false AS first, p.renewed AS again
 ), refusals AS MATERIALIZED (
-	SELECT * FROM poll_times
-	UNION ALL SELECT *, waits AND state <> 'done' AND (still_next OR (waiter_row, claimant) IN (SELECT name, owner FROM next_waiters)),
-		CASE WHEN slow AND (waiter_row, claimant) IN (SELECT name, owner FROM next_waiters) THEN now + {slow pause} END FROM seen
-	WHERE state <> 'free' AND wanted NOT IN (SELECT wanted FROM poll_times)
+	SELECT *
+	FROM poll_times
+	UNION ALL
+	SELECT *,
+		waits AND state <> 'done' AND (still_next OR (waiter_row, claimant) IN (SELECT name, owner FROM next_waiters)),
+		CASE
+			WHEN slow AND (waiter_row, claimant) IN (SELECT name, owner FROM next_waiters)
+			THEN now + {slow pause}
+		END
+	FROM seen
+	WHERE state <> 'free'
+		AND wanted NOT IN (SELECT wanted FROM poll_times)
 ), commit_mode AS MATERIALIZED (
-	SELECT CASE WHEN count(*) = 0 THEN ` + lazy + ` END FROM granted
+	SELECT CASE WHEN count(*) = 0 THEN ` + lazy + ` END
+	FROM granted
 )
-SELECT 'granted', renewed, {columns}, nextval({tokens}), false, NULL FROM granted
-UNION ALL SELECT state, now, {columns}, 0, first, again FROM refusals, commit_mode WHERE state <> 'reserved'
-UNION ALL SELECT state, now, wanted, next, next_since, next_since, next_expires, NULL, 0, first, again FROM refusals, commit_mode WHERE state = 'reserved'`
+SELECT 'granted', renewed, {columns}, nextval({tokens}), false, NULL
+FROM granted
+UNION ALL
+SELECT state, now, {columns}, 0, first, again
+FROM refusals, commit_mode
+WHERE state <> 'reserved'
+UNION ALL
+SELECT state, now, wanted, next, next_since, next_since, next_expires, NULL, 0, first, again
+FROM refusals, commit_mode
+WHERE state = 'reserved'`
 
 // handoffSQL performs handoffs: it gives the live rows of the predecessors in $6 to the claims. $7 says how long each
 // claim has waited. A refused claim is missing from the result.
 //
 // FOR UPDATE takes the same lock as a DELETE. A row that Fence protects is therefore skipped, and a later Fence of the
 // predecessor fails even if its snapshot is older than the handoff.
-const handoffSQL = `UPDATE {table} AS l SET (owner, acquired, renewed, expires, metadata) = (c.claimant, c.now, c.now, c.now + c.ttl * interval '1 ms', nullif(c.note, ''))
+const handoffSQL = `UPDATE {table} AS l
+SET (owner, acquired, renewed, expires, metadata)
+	= (c.claimant, c.now, c.now, c.now + c.ttl * interval '1 ms', nullif(c.note, ''))
 FROM (
-	SELECT clock.now, c.* FROM (SELECT clock_timestamp() AS now, {durable}) AS clock,
-		unnest($1::text[], $2::text[], $3::bigint[], $4::text[], $5::text[], $6::text[], $7::bigint[]) AS c (wanted, claimant, ttl, note, waiter_row, predecessor, waited)
-	WHERE (SELECT true FROM {table} AS p WHERE p.name = ` + waiterRowSQL + ` AND p.expires > clock.now AND p.expires <= clock.now + {longest waiter ttl}
-		AND (p.owner = c.predecessor OR p.owner <> c.claimant AND p.acquired <= clock.now - c.waited * interval '1 ms')) IS NULL
+	SELECT clock.now, c.*
+	FROM (
+		SELECT clock_timestamp() AS now,
+			{durable}
+	) AS clock,
+		unnest($1::text[], $2::text[], $3::bigint[], $4::text[], $5::text[], $6::text[], $7::bigint[])
+			AS c (wanted, claimant, ttl, note, waiter_row, predecessor, waited)
+	WHERE (
+		SELECT true
+		FROM {table} AS p
+		WHERE p.name = ` + waiterRowSQL + `
+			AND p.expires > clock.now
+			AND p.expires <= clock.now + {longest waiter ttl}
+			AND (p.owner = c.predecessor
+				OR p.owner <> c.claimant AND p.acquired <= clock.now - c.waited * interval '1 ms')
+	) IS NULL
 	OFFSET 0
-) AS c, LATERAL (SELECT k.name FROM {table} AS k WHERE k.name = c.wanted AND k.owner = c.predecessor AND k.expires > c.now FOR UPDATE SKIP LOCKED) AS k
+) AS c, LATERAL (
+	SELECT k.name
+	FROM {table} AS k
+	WHERE k.name = c.wanted
+		AND k.owner = c.predecessor
+		AND k.expires > c.now
+	FOR UPDATE SKIP LOCKED
+) AS k
 WHERE l.name = ANY (ARRAY[k.name])
 RETURNING 'granted', c.now, {columns of l}, nextval({tokens})`

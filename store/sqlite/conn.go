@@ -44,13 +44,36 @@ const isExpired = `CASE WHEN boot_id = ?1 AND ?1 <> '' THEN boot_expires <= ?2 E
 
 // Each connection prepares these statements, which statements.sql explains.
 const (
-	findSQL          = `SELECT ` + columns + ` FROM leases WHERE name = ?`
-	putSQL           = `INSERT OR REPLACE INTO leases (` + columns + `) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)`
-	removeSQL        = `DELETE FROM leases WHERE name = ? AND owner = ?`
-	drawTokenSQL     = `UPDATE tokens SET last = max(last + 1, ?) RETURNING last`
-	pageSQL          = `SELECT ` + columns + ` FROM leases WHERE name >= ? ORDER BY name LIMIT ?`
-	listRangeSQL     = `SELECT name, ` + isExpired + ` FROM leases WHERE name > ?4 AND name <= ?5 ORDER BY name`
-	removeExpiredSQL = `DELETE FROM leases WHERE name = ?4 AND ` + isExpired
+	findSQL = `SELECT ` + columns + `
+FROM leases
+WHERE name = ?`
+
+	putSQL = `INSERT OR REPLACE INTO leases (` + columns + `)
+VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)`
+
+	removeSQL = `DELETE FROM leases
+WHERE name = ?
+	AND owner = ?`
+
+	drawTokenSQL = `UPDATE tokens
+SET last = max(last + 1, ?)
+RETURNING last`
+
+	pageSQL = `SELECT ` + columns + `
+FROM leases
+WHERE name >= ?
+ORDER BY name
+LIMIT ?`
+
+	listRangeSQL = `SELECT name, ` + isExpired + `
+FROM leases
+WHERE name > ?4
+	AND name <= ?5
+ORDER BY name`
+
+	removeExpiredSQL = `DELETE FROM leases
+WHERE name = ?4
+	AND ` + isExpired
 )
 
 func dial(path string) (*conn, error) {

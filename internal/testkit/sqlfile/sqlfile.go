@@ -17,7 +17,7 @@ import (
 const (
 	fileName = "statements.sql"
 	update   = "UPDATE_GOLDEN=1 go test -run TestStatementsFile ./store/..."
-	width    = 120
+	width    = 120 // of comments
 )
 
 // File collects the statements of the package that is being tested.
@@ -42,14 +42,10 @@ func (f *File) Section(title string) {
 	fmt.Fprintf(&f.text, "\n-- %[1]s\n-- %[2]s\n-- %[1]s\n", strings.Repeat("=", width-3), title)
 }
 
-var (
-	parameter = regexp.MustCompile(`(\$|@p|\?)\d+`)
+var parameter = regexp.MustCompile(`(\$|@p|\?)\d+`)
 
-	// word matches the text up to the next space outside of a string literal, including the space before it.
-	word = regexp.MustCompile(`\s*('[^']*'|\S)+`)
-)
-
-// Add appends statements that belong together. The comment must explain each of their numbered parameters.
+// Add appends statements that belong together, with the line breaks that the server receives. The comment must explain
+// each of their numbered parameters.
 func (f *File) Add(comment string, statements ...string) {
 	f.t.Helper()
 	f.text.WriteString("\n")
@@ -59,7 +55,7 @@ func (f *File) Add(comment string, statements ...string) {
 		assert.NotRegexp(f.t, `\{.*\}|%!`, sql, "a placeholder is left")
 		f.sql.WriteString(sql + ";")
 		for line := range strings.Lines(strings.Trim(sql, "; \t\n") + ";") {
-			f.wrap(word.FindAllString(strings.TrimRight(line, "\n"), -1), "\t\t")
+			f.text.WriteString(strings.TrimRight(line, " \t\n") + "\n")
 		}
 	}
 }
@@ -71,27 +67,19 @@ func (f *File) Inline(sql string) string {
 	return sql
 }
 
+// comment writes each line of text as a paragraph of an SQL comment.
 func (f *File) comment(text string) {
 	for paragraph := range strings.Lines(text) {
-		words := []string{"--"}
-		for w := range strings.FieldsSeq(paragraph) {
-			words = append(words, " "+w)
+		line := "--"
+		for word := range strings.FieldsSeq(paragraph) {
+			if len(line+" "+word) > width {
+				f.text.WriteString(line + "\n")
+				line = "--"
+			}
+			line += " " + word
 		}
-		f.wrap(words, "-- ")
+		f.text.WriteString(line + "\n")
 	}
-}
-
-// wrap writes words as one line, or as several if they exceed the width. The further lines begin with indent.
-func (f *File) wrap(words []string, indent string) {
-	var line string
-	for _, w := range words {
-		if line != "" && len(line)+len(w) > width {
-			f.text.WriteString(line + "\n")
-			line, w = indent, strings.TrimSpace(w)
-		}
-		line += w
-	}
-	f.text.WriteString(line + "\n")
 }
 
 // Check fails the test if the package has SQL that was not added, or if statements.sql differs from what was added. If
