@@ -49,9 +49,11 @@ based on the slowest responses.`,
 			return a.bench(cmd.Context(), f)
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.Var((*duration)(&f.goals.Outage), "outage", "locks must survive a database outage of `TIME`")
-	flags.Var((*duration)(&f.goals.Takeover), "takeover", "a crashed holder may block others for at most `TIME` (default: what --outage requires)")
+	flags.Var((*duration)(&f.goals.Takeover), "takeover",
+		"a crashed holder may block others for at most `TIME` (default: what --outage requires)")
 	flags.Var((*duration)(&f.goals.Stop), "stop", "the work needs `TIME` to stop when the lock is lost")
 	flags.Var((*duration)(&f.goals.Skew), "skew", "the clocks of the database's nodes differ by up to `TIME`")
 	flags.IntVar(&f.goals.Held, "held", 500, "one process holds `COUNT` locks at once")
@@ -69,25 +71,24 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 	if _, err := tune.Recommend(tune.Measured{}, f.goals); err != nil {
 		return &exitError{codeUsage, err} // the goals are impossible even with the fastest store
 	}
+
 	st, err := a.open(ctx, address.Existing)
 	if err != nil {
 		return err
 	}
 	defer st.Close()
+
 	if f.svg != "" { // check that the file can be written before the measurement starts
-		_, missing := os.Stat(f.svg)
-		file, err := os.OpenFile(f.svg, os.O_WRONLY|os.O_CREATE, 0o644) //nolint:gosec // the picture is not secret
-		if err != nil {
+		if err := checkWritable(f.svg); err != nil {
 			return output(err)
 		}
-		_ = file.Close()
-		if missing != nil { // do not leave an empty file if the measurement is interrupted
-			_ = os.Remove(f.svg)
-		}
 	}
+
 	measuring, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
 	context.AfterFunc(measuring, stop) // a second ^C exits without waiting for the cleanup
+
 	m, err := measure.Run(measuring, st, f.duration, a.notices.Tell)
 	if measuring.Err() != nil {
 		return &exitError{codeInterrupted, cmp.Or(err, exitWith(codeInterrupted))}
@@ -95,11 +96,13 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 	if err != nil {
 		return err
 	}
+
 	advice, contradiction := tune.Recommend(m.Slowest(), f.goals)
 	if a.address.IsFile() { // the SQLite store has no connection pool
 		advice.Connections = 0
 		advice.Reasons = slices.DeleteFunc(advice.Reasons, func(r tune.Reason) bool { return r.Setting == "connections" })
 	}
+
 	report := measure.Report{Measurement: m, Store: a.address.Name(), Advice: advice, RunTTL: runTTL(advice, f.goals)}
 	if f.json {
 		err = output(report.WriteJSON(a.stdout))
@@ -109,11 +112,28 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 	if f.svg != "" && err == nil {
 		err = output(report.WriteSVG(f.svg))
 	}
+
 	if caveat := report.Caveat(); caveat != "" {
 		a.notices.Tell("%s", caveat)
 	}
+
 	a.adviseOnFailovers(ctx, st)
 	return cmp.Or(err, contradiction)
+}
+
+// checkWritable returns an error if a file cannot be opened for writing.
+func checkWritable(path string) error {
+	_, statErr := os.Stat(path)
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644) //nolint:gosec // the picture is not secret
+	if err != nil {
+		return err
+	}
+	_ = file.Close()
+
+	if statErr != nil { // do not leave an empty file if the measurement is interrupted
+		_ = os.Remove(path)
+	}
+	return nil
 }
 
 // adviseOnFailovers repeats doctor's advice about the failovers of SQL Server and Azure SQL, which no measurement shows.
@@ -121,10 +141,13 @@ func (a *app) adviseOnFailovers(ctx context.Context, st address.Store) {
 	if a.address.IsFile() || a.address.Server() != drivers.SQLServer {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+
 	for _, f := range st.DiagnoseReadOnly(ctx) {
-		if f.Remedy != "" && (f.Check == "failover" || f.Check == "replicas") {
+		aboutFailover := f.Check == "failover" || f.Check == "replicas"
+		if aboutFailover && f.Remedy != "" {
 			a.notices.Tell("%s: %s; %s", f.Check, f.Found, f.Remedy)
 		}
 	}
@@ -135,7 +158,11 @@ func (a *app) adviseOnFailovers(ctx context.Context, st address.Store) {
 func runTTL(advice tune.Advice, goals tune.Goals) time.Duration {
 	ttl := job.TTLLike(advice.Config.TTL)
 	takeover := advice.Takeover - advice.Config.TTL + ttl
-	if ttl > 24*time.Hour || ttl/10 < advice.Config.Margin || goals.Takeover > 0 && takeover > goals.Takeover {
+
+	ttlTooLong := ttl > 24*time.Hour
+	marginTooSmall := ttl/10 < advice.Config.Margin
+	takeoverTooSlow := goals.Takeover > 0 && takeover > goals.Takeover
+	if ttlTooLong || marginTooSmall || takeoverTooSlow {
 		return 0
 	}
 	return ttl

@@ -76,7 +76,9 @@ func (a *app) completeJob(cmd *cobra.Command, args []string, prefix string) ([]s
 func (a *app) completeOwner(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	return a.suggest(cmd, nil, func(ctx context.Context, st store.Inspector, offer func(word, about string)) {
 		for l, err := range st.List(ctx, strings.Join(args, "")) {
-			if err == nil && strings.HasPrefix(l.Owner, prefix) && (len(args) == 0 || l.Name == args[0]) && l.Left > 0 {
+			held := err == nil && l.Left > 0
+			nameMatches := len(args) == 0 || l.Name == args[0]
+			if held && nameMatches && strings.HasPrefix(l.Owner, prefix) {
 				offer(l.Owner, l.Name)
 			}
 		}
@@ -85,21 +87,30 @@ func (a *app) completeOwner(cmd *cobra.Command, args []string, prefix string) ([
 
 // suggest opens the store, and returns the words that find offers within a second. It returns none if NAME has already
 // been typed.
-func (a *app) suggest(cmd *cobra.Command, args []string, find func(context.Context, store.Inspector, func(word, about string))) (words []string, _ cobra.ShellCompDirective) {
+func (a *app) suggest(
+	cmd *cobra.Command,
+	args []string,
+	find func(context.Context, store.Inspector, func(word, about string)),
+) (words []string, _ cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, noFiles
 	}
+
 	a.notices.Level = display.Silent // a message would garble the command line that the user is typing
 	ctx, cancel := context.WithTimeout(cmd.Context(), time.Second)
 	defer cancel()
-	if st, err := a.open(ctx, address.ReadOnly); err == nil {
-		defer st.Close()
-		find(ctx, st, func(word, about string) {
-			if display.Plain(word+about) == word+about { // skip text that could control the terminal
-				words = append(words, word+"\t"+about)
-			}
-		})
+
+	st, err := a.open(ctx, address.ReadOnly)
+	if err != nil {
+		return nil, noFiles
 	}
+	defer st.Close()
+
+	find(ctx, st, func(word, about string) {
+		if display.Plain(word+about) == word+about { // skip text that could control the terminal
+			words = append(words, word+"\t"+about)
+		}
+	})
 	return words, noFiles
 }
 
@@ -114,6 +125,7 @@ func (a *app) completeRun(cmd *cobra.Command, args []string, prefix string) ([]s
 		path, _ := a.env.Lookup("PATH")
 		return executables(path, prefix), cobra.ShellCompDirectiveDefault
 	}
+
 	return nil, cobra.ShellCompDirectiveDefault // files
 }
 
@@ -130,6 +142,7 @@ func executables(path, prefix string) (names []string) {
 			}
 		}
 	}
+
 	slices.Sort(names)
 	return slices.Compact(names)
 }

@@ -68,6 +68,7 @@ func (a *app) doctor(ctx context.Context, asJSON, readOnly bool) error {
 	default:
 		err = a.printf("%s", a.terminal().Findings(findings))
 	}
+
 	if err == nil && failed {
 		return exitWith(codeMisconfigured)
 	}
@@ -85,6 +86,7 @@ func (a *app) examine(ctx context.Context, readOnly bool) ([]store.Finding, erro
 		return nil, err
 	}
 	defer st.Close()
+
 	ctx, cancel := context.WithTimeout(ctx, doctorTimeout)
 	defer cancel()
 
@@ -100,7 +102,8 @@ func (a *app) examine(ctx context.Context, readOnly bool) ([]store.Finding, erro
 	}
 
 	for i, f := range findings {
-		if hint := a.address.LoginHint(); f.Problem && hint != "" && strings.Contains(f.Remedy, "password") {
+		hint := a.address.LoginHint()
+		if f.Problem && hint != "" && strings.Contains(f.Remedy, "password") {
 			findings[i].Remedy += "; " + hint
 		}
 	}

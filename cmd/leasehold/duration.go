@@ -14,17 +14,21 @@ type duration time.Duration
 
 // Set implements [pflag.Value].
 func (d *duration) Set(text string) error {
-	text, negative := strings.CutPrefix(text, "-")
+	text, hasMinus := strings.CutPrefix(text, "-")
 	if strings.Trim(text, "0123456789.") == "" {
 		text += "s"
 	}
+
 	value, err := parseDays(text)
 	if err != nil {
 		return errors.New("use seconds, or a time with a unit such as 500ms, 10m, 1h30m or 3d")
 	}
-	if value < 0 || negative && value > 0 {
+
+	negated := hasMinus && value > 0 // "-0" is zero
+	if negated || value < 0 {
 		return errors.New("it must not be negative")
 	}
+
 	*d = duration(value)
 	return nil
 }
@@ -32,16 +36,22 @@ func (d *duration) Set(text string) error {
 // parseDays is like [time.ParseDuration], but also accepts leading weeks and days of 24 hours, and "min" for "m".
 // Examples are "1w", "1d12h" and "10min".
 func parseDays(text string) (time.Duration, error) {
-	var hours string
-	for _, unit := range []struct {
+	units := []struct {
 		name  string
 		hours int
-	}{{"w", 7 * 24}, {"d", 24}} {
-		if n, rest, found := strings.Cut(text, unit.name); found && strings.Trim(n, "0123456789.") == "" {
-			hours, text = hours+strings.Repeat(n+"h", unit.hours), rest
+	}{{"w", 7 * 24}, {"d", 24}}
+
+	// ParseDuration sums repeated units and rejects an overflow, so "2d" is passed to it as 24 times "2h".
+	var hours string
+	for _, unit := range units {
+		number, rest, found := strings.Cut(text, unit.name)
+		if found && strings.Trim(number, "0123456789.") == "" {
+			hours += strings.Repeat(number+"h", unit.hours)
+			text = rest
 		}
 	}
-	return time.ParseDuration(hours + strings.Replace(text, "min", "m", 1)) // it sums repeated units, and rejects an overflow
+
+	return time.ParseDuration(hours + strings.Replace(text, "min", "m", 1))
 }
 
 // String implements [pflag.Value].

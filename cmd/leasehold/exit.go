@@ -53,6 +53,7 @@ func codeOf(err error) int {
 	if _, ok := errors.AsType[*address.Error](err); ok {
 		return codeMisconfigured
 	}
+
 	switch {
 	case errors.Is(err, store.ErrNotFound):
 		return codeNoMatch
@@ -65,6 +66,7 @@ func codeOf(err error) int {
 	case errors.Is(err, store.ErrMisconfigured):
 		return codeMisconfigured
 	}
+
 	return codeUsage // bad input, and errors from parsing the command line
 }
 
@@ -74,6 +76,7 @@ func (a *app) brief(err error) string {
 	if blocked, ok := errors.AsType[*servererr.BlockedError](err); ok {
 		return blocked.Error()
 	}
+
 	said, login := reported(err)
 	if down, ok := errors.AsType[*store.UnavailableError](err); ok && errors.Is(down, mutex.ErrNotConfirmed) {
 		return down.Err.Error() + `; "leasehold doctor" checks each replica`
@@ -81,6 +84,7 @@ func (a *app) brief(err error) string {
 	if errors.Is(err, mutex.ErrNotConfirmed) && said != "" {
 		return err.Error() // it names the replica
 	}
+
 	if wrong, ok := errors.AsType[*store.MisconfiguredError](err); ok {
 		text := wrong.Remedy
 		if said != "" {
@@ -91,6 +95,7 @@ func (a *app) brief(err error) string {
 		if hint := a.address.LoginHint(); login && hint != "" {
 			text += "; " + hint
 		}
+
 		return text
 	}
 	if errors.Is(err, store.ErrUnavailable) && said != "" {
@@ -99,18 +104,21 @@ func (a *app) brief(err error) string {
 		}
 		return "the store is not available: " + said
 	}
+
 	return err.Error()
 }
 
 // reported returns the message of the database server or the network in err, or "". login is true if the server
 // rejected the login.
 func reported(err error) (said string, login bool) {
-	if said, login = drivers.Said(err); said != "" {
+	said, login = drivers.Said(err)
+	if said != "" {
 		return said, login
 	}
 	if e, ok := errors.AsType[*net.DNSError](err); ok {
 		return e.Error(), false
 	}
+
 	if e, ok := errors.AsType[*net.OpError](err); ok {
 		return e.Error(), false
 	}

@@ -25,13 +25,16 @@ pages carry today's date, or the date in $SOURCE_DATE_EPOCH.`,
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return output(err)
 			}
+
 			for _, sub := range cmd.Root().Commands() {
 				if details := sub.Annotations[detailsKey]; details != "" {
 					sub.Long += "\n\n" + details
 				}
 			}
+
 			cmd.Root().DisableAutoGenTag = true
-			return output(doc.GenManTree(cmd.Root(), &doc.GenManHeader{Section: "1", Source: "leasehold", Manual: "leasehold"}, args[0]))
+			header := &doc.GenManHeader{Section: "1", Source: "leasehold", Manual: "leasehold"}
+			return output(doc.GenManTree(cmd.Root(), header, args[0]))
 		},
 	}
 }

@@ -12,17 +12,19 @@ var version, commit string
 // versionText returns the version and the commit. If the linker did not set them, they come from Go's build
 // information.
 func versionText() string {
-	version, commit := version, commit
+	var builtVersion, builtCommit string
 	if info, ok := debug.ReadBuildInfo(); ok {
-		version = cmp.Or(version, info.Main.Version)
+		builtVersion = info.Main.Version
 		for _, s := range info.Settings {
 			if s.Key == "vcs.revision" {
-				commit = cmp.Or(commit, fmt.Sprintf("%.12s", s.Value))
+				builtCommit = fmt.Sprintf("%.12s", s.Value)
 			}
 		}
 	}
-	if version = cmp.Or(version, "(devel)"); commit == "" {
-		return version
+
+	text := cmp.Or(version, builtVersion, "(devel)")
+	if revision := cmp.Or(commit, builtCommit); revision != "" {
+		text += " (commit " + revision + ")"
 	}
-	return version + " (commit " + commit + ")"
+	return text
 }
