@@ -20,27 +20,32 @@ type password struct {
 // findPassword looks for the password in the URL, in --password-file and in the environment.
 func (s *Settings) findPassword(ctx context.Context) (password, error) {
 	p, err := s.passwordOutsideURL(ctx)
-	inURL, has := s.url.Login.Password()
+	inURL, urlHasPassword := s.url.Login.Password()
 	_, usesEntra := s.url.Param("fedauth")
+
 	switch {
 	case err == nil && p.current == nil && inURL != "":
 		return password{secret.Fixed(inURL), "the store's URL"}, nil
 	case p.current == nil:
 		return p, err
-	case has:
+	case urlHasPassword:
 		return p, errorf("there is a password in the store's URL and another one in %s: remove one", p.origin)
 	case s.url.Login.Username() == "" && !usesEntra:
 		return p, errorf("there is a password in %s, but the store's URL names no user: write USER@HOST", p.origin)
 	}
+
 	return p, nil
 }
 
 func (s *Settings) passwordOutsideURL(ctx context.Context) (password, error) {
-	file, origin := s.passwordFile, "--password-file"
+	file := s.passwordFile
+	origin := "--password-file"
 	if file == "" {
 		file, _ = s.env.Lookup(PasswordFileVar)
-		file, origin = strings.TrimRight(file, "\r\n"), "$"+PasswordFileVar
+		file = strings.TrimRight(file, "\r\n")
+		origin = "$" + PasswordFileVar
 	}
+
 	if file != "" {
 		source, err := secret.File(ctx, file)
 		if err != nil {
@@ -48,6 +53,7 @@ func (s *Settings) passwordOutsideURL(ctx context.Context) (password, error) {
 		}
 		return password{source, origin}, nil
 	}
+
 	if value, _ := s.env.Lookup(PasswordVar); value != "" {
 		return password{secret.Fixed(value), "$" + PasswordVar}, nil
 	}
@@ -64,6 +70,7 @@ func (s *Settings) LoginHint() string {
 		}
 		return hint
 	}
+
 	current, _ := s.password.current(context.Background()) // the CLI's password sources never fail or block
 	if oddity := secret.Oddity(current); oddity != "" {
 		return "the password in " + s.password.origin + " " + oddity
@@ -82,6 +89,7 @@ func withoutPassword(target string) (string, bool) {
 	case nil:
 		return "", false
 	}
+
 	u, err := k.ParseURL(target)
 	if err != nil {
 		return "", false
@@ -89,6 +97,7 @@ func withoutPassword(target string) (string, bool) {
 	if safe, found := u.WithoutSecrets(); found {
 		return safe.String(), true
 	}
+
 	return dsn.Trim(target), true
 }
 

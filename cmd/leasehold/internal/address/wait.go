@@ -28,8 +28,10 @@ func (s *Settings) awaitServer(ctx context.Context, st Store) error {
 	if s.Wait <= 0 {
 		return nil
 	}
+
 	err := s.retry(ctx, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, limits.MaxCall) // a new connection may reach a server that this one does not
+		// A new connection may reach a server that this one does not.
+		ctx, cancel := context.WithTimeout(ctx, limits.MaxCall)
 		defer cancel()
 		_, err := st.Get(ctx, anyName)
 		return err
