@@ -44,7 +44,8 @@ type sighting struct {
 // Begin starts a new read.
 func (t *Tracker) Begin() {
 	if t.known == nil {
-		t.known, t.seed = map[string]*sighting{}, maphash.MakeSeed()
+		t.known = map[string]*sighting{}
+		t.seed = maphash.MakeSeed()
 	}
 	t.reading++
 }
@@ -56,17 +57,24 @@ func (t *Tracker) See(l store.Lease, now time.Time) (Change, bool) {
 		s = &sighting{}
 		t.known[l.Name] = s
 	}
+
 	owner := maphash.String(t.seed, l.Owner)
 	var c Change
 	if s.reading == 0 || s.owner != owner {
 		c = ownerChange(*s, l)
-		s.owner, s.instance = owner, unique.Make(Instance(l.Owner))
+		s.owner = owner
+		s.instance = unique.Make(Instance(l.Owner))
 	} else if expired(l) && !s.expired {
 		c.text = s.instance.Value() + " did not renew, the lease has expired"
 	}
-	c.at, c.name = now, l.Name
-	s.reading, s.expires = t.reading, l.Expires.UnixMicro()
-	s.expired, s.brief = expired(l), l.Expires.Sub(l.Renewed) <= 2*WatchInterval
+
+	c.at = now
+	c.name = l.Name
+
+	s.reading = t.reading
+	s.expires = l.Expires.UnixMicro()
+	s.expired = expired(l)
+	s.brief = l.Expires.Sub(l.Renewed) <= 2*WatchInterval
 	return c, c.text != ""
 }
 
@@ -81,27 +89,32 @@ func (t *Tracker) Missing(now time.Time) (released []Change) {
 			released = append(released, Change{at: now, name: name, text: "released by " + s.instance.Value()})
 		}
 	}
+
 	slices.SortFunc(released, func(a, b Change) int { return strings.Compare(a.name, b.name) })
 	return released
 }
 
 // ownerChange describes how a name got its new owner. was is the zero value if the name is new.
 func ownerChange(was sighting, is store.Lease) (c Change) {
+	isNew := was.reading == 0
+	takenAfterExpiry := is.Acquired.UnixMicro() >= was.expires && !was.brief
+
 	switch {
-	case was.reading == 0 && expired(is):
+	case isNew && expired(is):
 	case jobs.IsPause(is):
 		c.text = "paused by " + Instance(jobs.AsShown(is).Owner)
-	case was.reading == 0:
+	case isNew:
 		c.text = "taken by " + Instance(is.Owner)
 	case store.IsFinished(is.Owner):
 		c.text = "finished by " + Instance(is.Owner)
 	case store.IsBroken(is.Owner):
 		c.text = "taken from " + was.instance.Value() + " by an operator"
-	case was.expired, is.Acquired.UnixMicro() >= was.expires && !was.brief:
+	case was.expired, takenAfterExpiry:
 		c.takeover = true
 		c.text = was.instance.Value() + " did not renew, " + Instance(is.Owner) + " took over"
 	default:
 		c.text = "released by " + was.instance.Value() + ", taken by " + Instance(is.Owner)
 	}
+
 	return c
 }

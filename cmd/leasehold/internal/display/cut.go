@@ -31,6 +31,7 @@ func cutMiddles(texts []string, width int) {
 	cut := func(text string) string { return cutMiddle(text, width) }
 	different := slices.Compact(slices.Sorted(slices.Values(texts)))
 	looks := map[string]bool{}
+
 	for _, text := range different {
 		looks[cut(text)] = true
 	}
@@ -38,6 +39,7 @@ func cutMiddles(texts []string, width int) {
 		forks := forksOf(different)
 		cut = func(text string) string { return cutAround(text, width, forks) }
 	}
+
 	for i, text := range texts {
 		texts[i] = cut(text)
 	}
@@ -48,8 +50,15 @@ func cutHolders(texts []string, width int) {
 	whole := slices.Clone(texts)
 	cutMiddles(texts, width)
 	for i, text := range whole {
-		if at := strings.LastIndex(text, " ("); at > 0 && text != texts[i] && widthOf(text[at:]) <= width {
-			texts[i] = cutMiddle(text[:at], max(width-widthOf(text[at:]), 1)) + text[at:]
+		at := strings.LastIndex(text, " (")
+		if at <= 0 || text == texts[i] {
+			continue // it has no label, or was not shortened
+		}
+
+		label := text[at:]
+		room := width - widthOf(label)
+		if room >= 0 {
+			texts[i] = cutMiddle(text[:at], max(room, 1)) + label
 		}
 	}
 }
@@ -74,6 +83,7 @@ func cutAround(text string, width int, forks map[string]bool) string {
 	if widthOf(text) <= width {
 		return text
 	}
+
 	var chars []string
 	marks := []int{-1}
 	for g := uniseg.NewGraphemes(text); g.Next(); {
@@ -84,7 +94,9 @@ func cutAround(text string, width int, forks map[string]bool) string {
 		}
 		chars = append(chars, g.Str())
 	}
+
 	marks = append(marks, len(chars))
+
 	tooWide := sort.Search(width, func(reach int) bool { return widthOf(keepNear(chars, marks, reach)) > width })
 	if tooWide == 0 {
 		return cutMiddle(text, width)
@@ -98,13 +110,15 @@ func keepNear(chars []string, marks []int, reach int) string {
 	var kept strings.Builder
 	next := 0
 	for _, mark := range marks {
-		from, to := max(mark-reach, next), min(mark+reach+1, len(chars))
+		from := max(mark-reach, next)
+		to := min(mark+reach+1, len(chars))
 		if from > next {
 			kept.WriteString(ellipsis)
 		}
 		kept.WriteString(strings.Join(chars[from:to], ""))
 		next = to
 	}
+
 	return kept.String()
 }
 
@@ -128,20 +142,26 @@ func cutMiddle(text string, width int) string {
 
 // head returns the longest prefix of a text that fits into width. It never splits a character.
 func head(text string, width int) string {
-	rest, state := text, -1
+	rest := text
+	state := -1
 	for rest != "" {
 		_, after, w, next := uniseg.FirstGraphemeClusterInString(rest, state)
-		if width -= w; width < 0 {
+		width -= w
+		if width < 0 {
 			break
 		}
-		rest, state = after, next
+		rest = after
+		state = next
 	}
+
 	return text[:len(text)-len(rest)]
 }
 
 // tail returns the longest suffix of a text that fits into width.
 func tail(text string, width int) string {
-	for excess, state := widthOf(text)-width, -1; excess > 0; {
+	excess := widthOf(text) - width
+	state := -1
+	for excess > 0 {
 		var w int
 		_, text, w, state = uniseg.FirstGraphemeClusterInString(text, state)
 		excess -= w
@@ -162,5 +182,6 @@ func wrap(text string, width int) (lines []string) {
 		}
 		line += word
 	}
+
 	return append(lines, line)
 }

@@ -28,12 +28,15 @@ func NewFindingRow(f store.Finding) FindingRow {
 // Findings returns doctor's findings as a table, with each remedy on lines of its own.
 func (t Terminal) Findings(findings []store.Finding) string {
 	styles := map[string]string{"ok": green, "advice": yellow, "problem": red}
-	first, second := len("problem"), 0
+
+	stateWidth := len("problem")
+	checkWidth := 0
 	for _, f := range findings {
-		second = max(second, widthOf(Plain(f.Check)))
+		checkWidth = max(checkWidth, widthOf(Plain(f.Check)))
 	}
-	width := t.Width() - first - second - 2*columnGap
-	out := table{columns: make([]column, 3), longest: []int{first, second, 0}, plain: t.plain()}
+
+	width := t.Width() - stateWidth - checkWidth - 2*columnGap
+	out := table{columns: make([]column, 3), longest: []int{stateWidth, checkWidth, 0}, plain: t.plain()}
 	for _, f := range findings {
 		texts := wrap(Printable(f.Found), width)
 		if f.Remedy != "" {
@@ -45,5 +48,6 @@ func (t Terminal) Findings(findings []store.Finding) string {
 			out.rows = append(out.rows, cells("", "", text))
 		}
 	}
+
 	return strings.Join(out.lines(), "\n") + "\n"
 }

@@ -23,6 +23,7 @@ func JSON(w io.Writer, value any) error {
 	if err := enc.Encode(value); err != nil {
 		return err
 	}
+
 	line := make([]byte, 0, encoded.Len())
 	for _, r := range encoded.String() {
 		if r == '\n' || !humanize.NeedsEscape(r) {
@@ -33,6 +34,7 @@ func JSON(w io.Writer, value any) error {
 			line = fmt.Appendf(line, `\u%04x`, unit)
 		}
 	}
+
 	_, err := w.Write(line)
 	return err
 }
@@ -55,10 +57,16 @@ type Row struct {
 // Row returns the Row of a lease.
 func (j Jobs) Row(l store.Lease) Row {
 	row := Row{
-		Name: l.Name, Owner: l.Owner, Metadata: l.Metadata,
-		Acquired: l.Acquired.UTC(), Renewed: l.Renewed.UTC(), Expires: l.Expires.UTC(),
-		LeftSeconds: l.Left.Seconds(), Expired: expired(l),
+		Name:        l.Name,
+		Owner:       l.Owner,
+		Metadata:    l.Metadata,
+		Acquired:    l.Acquired.UTC(),
+		Renewed:     l.Renewed.UTC(),
+		Expires:     l.Expires.UTC(),
+		LeftSeconds: l.Left.Seconds(),
+		Expired:     expired(l),
 	}
+
 	if run, ok := j[l.Name].Behind(l); ok {
 		row.Outcome = run.Outcome
 	}

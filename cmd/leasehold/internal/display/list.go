@@ -46,9 +46,11 @@ func NewList(w io.Writer, format Format, width int) *List {
 	case Short:
 		list.table = table{width: width, columns: listColumns, fair: true, rows: [][]cell{listHeadings()}}
 	case Wide:
-		list.table = table{columns: make([]column, 6), rows: [][]cell{cells("NAME", "OWNER", "SINCE", "EXPIRES", "", "NOTE")}}
+		headings := cells("NAME", "OWNER", "SINCE", "EXPIRES", "", "NOTE")
+		list.table = table{columns: make([]column, len(headings)), rows: [][]cell{headings}}
 	case JSONLines:
 	}
+
 	return list
 }
 
@@ -57,12 +59,15 @@ func (list *List) Add(l store.Lease) error {
 	t := &list.table
 	switch list.format {
 	case Short:
-		t.rows, list.leases = append(t.rows, list.Jobs.cells(l, expiry(l))), append(list.leases, l)
+		t.rows = append(t.rows, list.Jobs.cells(l, expiry(l)))
+		list.leases = append(list.leases, l)
 	case Wide:
-		t.rows = append(t.rows, cells(Plain(l.Name), list.Jobs.owner(l), Stamp(l.Acquired), Stamp(l.Expires), expiry(l), Plain(l.Metadata)))
+		row := cells(Plain(l.Name), list.Jobs.owner(l), Stamp(l.Acquired), Stamp(l.Expires), expiry(l), Plain(l.Metadata))
+		t.rows = append(t.rows, row)
 	case JSONLines:
 		return JSON(list.out, list.Jobs.Row(l))
 	}
+
 	if len(t.rows) < listBlock {
 		return nil
 	}
@@ -75,7 +80,9 @@ func (list *List) Flush() error {
 	for _, line := range list.table.lines() {
 		_, _ = list.out.WriteString(line + "\n") // Flush returns the error below
 	}
-	list.table.rows, list.leases = nil, nil
+
+	list.table.rows = nil
+	list.leases = nil
 	return list.out.Flush()
 }
 
@@ -85,16 +92,22 @@ func (list *List) addNext() {
 	if list.Next == nil || len(list.leases) == 0 {
 		return
 	}
-	t, nextWaiters, notes := &list.table, list.Next(list.leases), len(listColumns)-1
+
+	t := &list.table
+	nextWaiters := list.Next(list.leases)
+	notes := len(listColumns) - 1
 	rows := t.rows[len(t.rows)-len(list.leases):]
+
 	if len(t.columns) == len(listColumns) {
 		if !slices.ContainsFunc(list.leases, func(l store.Lease) bool { return nextWaiters[l.Name].Owner != "" }) {
 			return
 		}
-		t.columns, t.longest = slices.Insert(slices.Clone(listColumns), notes, column{cut: cutMiddles, least: 8}), nil
+		t.columns = slices.Insert(slices.Clone(listColumns), notes, column{cut: cutMiddles, least: 8})
+		t.longest = nil
 		t.rows = append([][]cell{slices.Insert(listHeadings(), notes, cell{text: "NEXT"})}, rows...)
 		rows = t.rows[1:]
 	}
+
 	for i, l := range list.leases {
 		rows[i] = slices.Insert(rows[i], notes, cell{text: Instance(nextWaiters[l.Name].Owner)})
 	}
@@ -111,12 +124,15 @@ func Details(l, next store.Lease) [][]string {
 		{"Renewed", Stamp(l.Renewed) + " (" + humanize.Age(l, l.Renewed) + " ago)"},
 		{"Expires", Stamp(l.Expires) + " (" + expiry(l) + ")"},
 	}
+
 	if l.Metadata != "" {
 		rows = append(rows, []string{"Note", Plain(l.Metadata)})
 	}
 	if next.Owner != "" {
-		rows = append(rows, []string{"Next", Instance(next.Owner) + " (waiting for " + humanize.Age(next, next.Acquired) + ")"})
+		waited := humanize.Age(next, next.Acquired)
+		rows = append(rows, []string{"Next", Instance(next.Owner) + " (waiting for " + waited + ")"})
 	}
+
 	return rows
 }
 

@@ -27,6 +27,7 @@ func quoteForSh(word string) string {
 	if bareInSh.MatchString(word) {
 		return word
 	}
+
 	var text strings.Builder
 	for char := range strings.SplitSeq(word, "") {
 		switch {
@@ -42,15 +43,18 @@ func quoteForSh(word string) string {
 			text.WriteString(`')"'`)
 		}
 	}
+
 	return "'" + text.String() + "'"
 }
 
 // quoteForCmd quotes a word for cmd.exe. That shell has no way to write a character as a number, so unprintable
 // characters stay escaped. The subcommands show and break accept such escapes.
 func quoteForCmd(word string) string {
-	if word = Plain(word); bareInCmd.MatchString(word) {
+	word = Plain(word)
+	if bareInCmd.MatchString(word) {
 		return word
 	}
+
 	return cmdPart.ReplaceAllStringFunc(word, func(part string) string {
 		switch part {
 		case `"`:

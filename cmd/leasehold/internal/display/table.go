@@ -6,7 +6,10 @@ import (
 )
 
 // cell is a text with a style. The style is empty, or has the parameters of an ANSI SGR sequence, such as "1;33".
-type cell struct{ text, style string }
+type cell struct {
+	text  string
+	style string
+}
 
 // The styles are SGR parameters, so they use the terminal's own color scheme.
 const (
@@ -62,11 +65,13 @@ func Fit(rows [][]string, width int) string {
 	if width == 0 {
 		return Align(rows)
 	}
+
 	last := len(rows[0]) - 1
 	for x := range last {
 		widest := slices.MaxFunc(rows, func(a, b []string) int { return widthOf(a[x]) - widthOf(b[x]) })
 		width -= widthOf(widest[x]) + columnGap
 	}
+
 	var broken [][]string
 	for _, row := range rows {
 		begin := row[:last:last]
@@ -75,11 +80,13 @@ func Fit(rows [][]string, width int) string {
 			begin = make([]string, last)
 		}
 	}
+
 	return Align(broken)
 }
 
 func (t *table) lines() []string {
-	lines, texts := make([]string, len(t.rows)), make([]string, len(t.rows))
+	lines := make([]string, len(t.rows))
+	texts := make([]string, len(t.rows))
 	for x, width := range t.widths() {
 		for y, row := range t.rows {
 			texts[y] = row[x].text
@@ -87,10 +94,13 @@ func (t *table) lines() []string {
 		if width < t.longest[x] {
 			t.columns[x].cut(texts, width)
 		}
+
 		for y, text := range texts {
-			lines[y] += t.paint(t.rows[y][x].style, text) + strings.Repeat(" ", max(width-widthOf(text), 0)+columnGap)
+			padding := strings.Repeat(" ", max(width-widthOf(text), 0)+columnGap)
+			lines[y] += t.paint(t.rows[y][x].style, text) + padding
 		}
 	}
+
 	for y, line := range lines {
 		lines[y] = strings.TrimRight(line, " ")
 	}
@@ -103,6 +113,7 @@ func (t *table) widths() []int {
 	if t.longest == nil {
 		t.longest = make([]int, len(t.columns))
 	}
+
 	excess := -columnGap - t.width
 	for x := range t.columns {
 		for _, row := range t.rows {
@@ -110,18 +121,26 @@ func (t *table) widths() []int {
 		}
 		excess += t.longest[x] + columnGap
 	}
+
 	widths := slices.Clone(t.longest)
-	if t.fair && t.width > 0 && excess > 0 && len(t.rows) > 0 {
+	if t.width <= 0 || excess <= 0 {
+		return widths
+	}
+
+	if t.fair && len(t.rows) > 0 {
 		less := min(excess, max(widths[0]-t.usual(), 0))
 		widths[0] -= less
 		excess -= less
 	}
+
 	for x, c := range slices.Backward(t.columns) {
-		if less := min(excess, widths[x]-c.least); t.width > 0 && c.cut != nil && less > 0 {
+		less := min(excess, widths[x]-c.least)
+		if c.cut != nil && less > 0 {
 			widths[x] -= less
 			excess -= less
 		}
 	}
+
 	return widths
 }
 

@@ -10,7 +10,8 @@ import (
 
 // Terminal is the CLI's standard input and output. Either may also be a pipe or a file.
 type Terminal struct {
-	In, Out   *os.File
+	In        *os.File
+	Out       *os.File
 	LookupEnv func(key string) (string, bool)
 }
 

@@ -33,22 +33,27 @@ func RefusedBy(err *store.HeldError) string {
 		return fmt.Sprintf("%s is about to be paused by %s", Quote(err.Lease.Name), Instance(err.Lease.Owner))
 	}
 	if err.Reserved {
-		return fmt.Sprintf("%s is reserved for %s, which has waited longer", Quote(err.Lease.Name), Instance(err.Lease.Owner))
+		return fmt.Sprintf("%s is reserved for %s, which has waited longer",
+			Quote(err.Lease.Name), Instance(err.Lease.Owner))
 	}
 	return HeldBy(err.Lease)
 }
 
 // HeldBy describes who holds a lease, and since when.
 func HeldBy(l store.Lease) string {
-	name, holder := Quote(l.Name), Instance(l.Owner)
+	name := Quote(l.Name)
+	holder := Instance(l.Owner)
 	switch {
 	case jobs.IsPause(l):
 		return PausedBy(l)
 	case store.IsFinished(l.Owner): // the row does not show whether the work succeeded
-		return fmt.Sprintf("%s stays locked: the run of %s ended at %s; it is free again in %s", name, holder, Stamp(l.Renewed), Span(l.Left))
+		return fmt.Sprintf("%s stays locked: the run of %s ended at %s; it is free again in %s",
+			name, holder, Stamp(l.Renewed), Span(l.Left))
 	case store.IsBroken(l.Owner):
-		return fmt.Sprintf("%s was taken from %s by an operator; it is free at the latest in %s", name, holder, Span(l.Left))
+		return fmt.Sprintf("%s was taken from %s by an operator; it is free at the latest in %s",
+			name, holder, Span(l.Left))
 	}
+
 	return fmt.Sprintf("%s is held by %s since %s%s", name, holder, Stamp(l.Acquired), aside(l.Metadata))
 }
 

@@ -32,7 +32,8 @@ type reading struct {
 func read(leases iter.Seq2[store.Lease, error]) (r reading) {
 	for l, err := range leases {
 		if err != nil || len(r.leases) == maxWatched {
-			r.unread, r.err = l.Name, err
+			r.unread = l.Name
+			r.err = err
 			break
 		}
 		r.leases = append(r.leases, l)
@@ -57,23 +58,29 @@ type watch struct {
 
 // look updates the state with a new read.
 func (w *watch) look(r reading, now time.Time) {
-	if w.err = r.err; r.err != nil {
+	w.err = r.err
+	if r.err != nil {
 		return
 	}
+
 	// Only the first maxWatched rows are read. A name that merely moves into or out of that range has not changed.
 	w.tracker.Begin()
 	for _, l := range r.leases {
-		if c, changed := w.tracker.See(l, now); changed && w.known && w.covers(c.name) {
+		c, changed := w.tracker.See(l, now)
+		if changed && w.known && w.covers(c.name) {
 			w.changes = append(w.changes, c)
 		}
 	}
+
 	for _, c := range w.tracker.Missing(now) {
 		if r.covers(c.name) {
 			w.changes = append(w.changes, c)
 		}
 	}
+
 	w.changes = w.changes[max(0, len(w.changes)-maxChanges):]
-	w.reading, w.known = r, true
+	w.reading = r
+	w.known = true
 }
 
 // over returns "over " if rows were left out, to be printed before the number of locks.
@@ -91,10 +98,13 @@ func (w *watch) frame(width, height int, now time.Time) []string {
 	if len(w.changes) > 0 {
 		log = append([]string{""}, w.log(width)...)
 	}
+
 	shown := w.leases
-	if room := height - len(lines) - 1 - len(log); len(shown) > room {
+	room := height - len(lines) - 1 - len(log)
+	if len(shown) > room {
 		shown = shown[:max(room-1, 1)]
 	}
+
 	lines = append(lines, w.list(shown, width).lines()...)
 	if hidden := len(w.leases) - len(shown); hidden > 0 {
 		lines = append(lines, w.paint(faint, fmt.Sprintf("and %s%d more", w.over(), hidden)))
@@ -108,6 +118,7 @@ func (w *watch) head(width int, now time.Time) []string {
 	if len(w.leases) == 1 {
 		locks = "1 lock"
 	}
+
 	right := "q quits  " + locks + "  " + now.Format(time.TimeOnly)
 	left := cutMiddle(w.store, max(width-len(right)-columnGap, 8))
 	gap := strings.Repeat(" ", max(width-len(right)-widthOf(left), 1))
@@ -116,6 +127,7 @@ func (w *watch) head(width int, now time.Time) []string {
 		text := strings.Join(strings.Fields(Printable(w.explain(w.err))), " ")
 		lines = append(lines, w.paint(red, cutEnd(text, width)))
 	}
+
 	return append(lines, "")
 }
 
@@ -125,10 +137,12 @@ func (w *watch) list(leases []store.Lease, width int) *table {
 	for i := range head {
 		head[i].style = faint
 	}
+
 	t.rows = append(t.rows, head)
 	for _, l := range leases {
 		row := w.jobs.cells(l, gauge(l))
-		row[0].style, row[3].style = bold, gaugeStyle(l)
+		row[0].style = bold
+		row[3].style = gaugeStyle(l)
 		if expired(l) {
 			row[1].style = faint
 		} else if humanize.Since(l, l.Acquired) < freshFor {
@@ -136,6 +150,7 @@ func (w *watch) list(leases []store.Lease, width int) *table {
 		}
 		t.rows = append(t.rows, row)
 	}
+
 	return t
 }
 
@@ -149,6 +164,7 @@ func (w *watch) log(width int) []string {
 		}
 		t.rows = append(t.rows, row)
 	}
+
 	return t.lines()
 }
 
@@ -164,8 +180,11 @@ func gauge(l store.Lease) string {
 }
 
 func gaugeStyle(l store.Lease) string {
-	switch left := humanize.Remaining(l); {
-	case left > 0.5, !expired(l) && handle.KindOf(l.Owner).HasHandle(): // The lock of a handle needs no renewals.
+	left := humanize.Remaining(l)
+	heldByHandle := !expired(l) && handle.KindOf(l.Owner).HasHandle() // The lock of a handle needs no renewals.
+
+	switch {
+	case left > 0.5, heldByHandle:
 		return green
 	case left > 0.25:
 		return yellow
