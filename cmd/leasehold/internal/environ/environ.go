@@ -34,5 +34,8 @@ func (l List) Without(name string) List {
 // valueOf returns the value of an entry if it has this name. Windows ignores the case of names.
 func valueOf(entry, name, goos string) (string, bool) {
 	key, value, assigns := strings.Cut(entry, "=")
-	return value, assigns && (key == name || goos == "windows" && strings.EqualFold(key, name))
+	if goos == "windows" {
+		return value, assigns && strings.EqualFold(key, name)
+	}
+	return value, assigns && key == name
 }
