@@ -34,8 +34,9 @@ type Measurement struct {
 
 // series holds the measured latencies of one operation.
 type series struct {
-	name, about string
-	took        []time.Duration // sorted at the end of Run
+	name  string
+	about string
+	took  []time.Duration // sorted at the end of Run
 }
 
 // quantile returns the latency that the fraction p of the samples does not exceed.
@@ -65,12 +66,19 @@ func (m *Measurement) add(name, about string, took time.Duration) {
 
 // Run measures a store for the given duration, and reports its progress to tell. It uses names that no other program
 // uses, and it deletes their rows even if ctx is canceled.
-func Run(ctx context.Context, st jobs.Store, duration time.Duration, tell func(format string, args ...any)) (_ *Measurement, err error) {
+func Run(
+	ctx context.Context,
+	st jobs.Store,
+	duration time.Duration,
+	tell func(format string, args ...any),
+) (_ *Measurement, err error) {
 	m := &Measurement{st: st, prefix: store.NewOwner(instance) + "/"}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	late := make(chan *series)
 	go func() { late <- timers(ctx) }()
+
 	phases := []struct {
 		what string
 		do   func(ctx context.Context) error
@@ -81,6 +89,7 @@ func Run(ctx context.Context, st jobs.Store, duration time.Duration, tell func(f
 		{"handing a lock over between two clients", m.withClients(2, m.handOver)},
 		{fmt.Sprintf("a lock that %d clients want at once", benchCallers), m.withClients(benchCallers, m.contention)},
 	}
+
 	each := duration / time.Duration(len(phases))
 	for _, phase := range phases {
 		if err != nil || ctx.Err() != nil {
@@ -92,9 +101,11 @@ func Run(ctx context.Context, st jobs.Store, duration time.Duration, tell func(f
 		cancel()
 	}
 	cancel()
+
 	if len(m.series) > 0 { // otherwise even the first call failed, and that call acquires no lock
 		err = errors.Join(err, m.cleanUp())
 	}
+
 	m.series = append(m.series, <-late)
 	for _, s := range m.series {
 		slices.Sort(s.took)
@@ -126,24 +137,32 @@ func (m *Measurement) cycles(ctx context.Context, name string, add func(name, ab
 			return err
 		}
 	}
+
 	c := store.Claim{Name: m.prefix + name, TTL: benchTTL}
 	live := context.WithoutCancel(ctx) // so that each row is released
 	for ctx.Err() == nil {
 		c.Owner = store.NewOwner(instance)
 		missing := store.Claim{Name: m.prefix + "missing", Owner: c.Owner}
-		for _, call := range []func() error{
+
+		steps := []func() error{
 			timed("round trip", "a request that changes nothing", func() error {
-				if err := one(m.st.Release(live, []store.Claim{missing})); !errors.Is(err, store.ErrLost) {
+				err := one(m.st.Release(live, []store.Claim{missing}))
+				if !errors.Is(err, store.ErrLost) {
 					return err
 				}
 				return nil
 			}),
-			timed("acquire", "a free lock", func() error { _, err := m.st.Acquire(live, c); return err }),
+			timed("acquire", "a free lock", func() error {
+				_, err := m.st.Acquire(live, c)
+				return err
+			}),
 			timed("renew", "one lock", func() error { return one(m.st.Renew(live, []store.Claim{c})) }),
 			func() error { return m.confirm(ctx, c, add) },
 			timed("release", "one lock", func() error { return one(m.st.Release(live, []store.Claim{c})) }),
-		} {
-			if err := call(); err != nil {
+		}
+
+		for _, step := range steps {
+			if err := step(); err != nil {
 				return err
 			}
 		}
@@ -157,11 +176,14 @@ func (m *Measurement) confirm(ctx context.Context, c store.Claim, add func(name,
 	if !ok || replicas.Replicas() == 0 {
 		return nil
 	}
+
 	results, err := m.st.Renew(context.WithoutCancel(ctx), []store.Claim{c})
 	if err := one(results, err); err != nil {
 		return err
 	}
-	lease, began := results[0].Lease, time.Now()
+
+	lease := results[0].Lease
+	began := time.Now()
 	for ctx.Err() == nil {
 		until, err := replicas.Confirm(ctx, []store.Lease{lease})
 		if len(until) == 1 && !until[0].Before(lease.Expires) {
@@ -172,6 +194,7 @@ func (m *Measurement) confirm(ctx context.Context, c store.Claim, add func(name,
 			return errors.Join(errors.New("the replicas do not show a renewal"), err)
 		}
 	}
+
 	return nil
 }
 
@@ -187,19 +210,27 @@ func (m *Measurement) together(ctx context.Context) error {
 // throughput measures how many locks per second the store can serve.
 func (m *Measurement) throughput(ctx context.Context) error {
 	var locks atomic.Int64
-	began, live := time.Now(), context.WithoutCancel(ctx) // so that each row is released
+	began := time.Now()
+	live := context.WithoutCancel(ctx) // so that each row is released
 	err := atOnce(benchHandlers, func(i int) error {
 		for {
-			c := store.Claim{Name: fmt.Sprint(m.prefix, "handler/", i), Owner: store.NewOwner(instance), TTL: benchTTL}
+			c := store.Claim{
+				Name:  fmt.Sprint(m.prefix, "handler/", i),
+				Owner: store.NewOwner(instance),
+				TTL:   benchTTL,
+			}
 			if _, err := m.st.Acquire(live, c); err != nil {
 				return err
 			}
+
 			locks.Add(1)
-			if err := one(m.st.Release(live, []store.Claim{c})); err != nil || ctx.Err() != nil {
+			err := one(m.st.Release(live, []store.Claim{c}))
+			if err != nil || ctx.Err() != nil {
 				return err
 			}
 		}
 	})
+
 	m.locks = float64(locks.Load()) / time.Since(began).Seconds()
 	return err
 }
@@ -222,11 +253,16 @@ func atOnce(n int, f func(i int) error) error {
 }
 
 // withClients returns a phase that runs with n new clients. To the store, each client looks like a separate process.
-func (m *Measurement) withClients(n int, phase func(context.Context, []*mutex.Client) error) func(context.Context) error {
+func (m *Measurement) withClients(
+	n int,
+	phase func(context.Context, []*mutex.Client) error,
+) func(context.Context) error {
 	return func(ctx context.Context) (err error) {
 		clients := make([]*mutex.Client, n)
 		for i := range clients {
-			if clients[i], err = mutex.New(m.st, mutex.Config{TTL: benchTTL, Instance: fmt.Sprint(instance, ":", os.Getpid())}); err != nil {
+			cfg := mutex.Config{TTL: benchTTL, Instance: fmt.Sprint(instance, ":", os.Getpid())}
+			clients[i], err = mutex.New(m.st, cfg)
+			if err != nil {
 				return err
 			}
 			defer func() {
@@ -235,6 +271,7 @@ func (m *Measurement) withClients(n int, phase func(context.Context, []*mutex.Cl
 				_ = clients[i].Close(ctx)
 			}()
 		}
+
 		return phase(ctx, clients)
 	}
 }
@@ -260,6 +297,7 @@ func (m *Measurement) handOver(ctx context.Context, clients []*mutex.Client) err
 		next := make(chan turn, 1)
 		go func() { next <- m.lock(ctx, clients[i%2], "hand-over") }()
 		time.Sleep(passedFor)
+
 		released := time.Now()
 		err := holder.guard.Unlock()
 		holder = <-next
@@ -267,9 +305,11 @@ func (m *Measurement) handOver(ctx context.Context, clients []*mutex.Client) err
 			return err
 		}
 		if holder.err == nil {
-			m.add("hand-over", fmt.Sprintf("from Unlock to the other client's Lock, after %s", display.Span(passedFor)), holder.at.Sub(released))
+			about := fmt.Sprintf("from Unlock to the other client's Lock, after %s", display.Span(passedFor))
+			m.add("hand-over", about, holder.at.Sub(released))
 		}
 	}
+
 	if holder.err != nil {
 		return holder.err
 	}
@@ -278,6 +318,7 @@ func (m *Measurement) handOver(ctx context.Context, clients []*mutex.Client) err
 
 // contention lets several clients compete for one lock.
 func (m *Measurement) contention(ctx context.Context, clients []*mutex.Client) error {
+	about := fmt.Sprintf("the wait, when %d clients want a lock for %s each", benchCallers, display.Span(contendedFor))
 	return atOnce(len(clients), func(i int) error {
 		for ctx.Err() == nil {
 			asked := time.Now()
@@ -285,7 +326,8 @@ func (m *Measurement) contention(ctx context.Context, clients []*mutex.Client) e
 			if got.err != nil {
 				return got.err
 			}
-			m.add("contention", fmt.Sprintf("the wait, when %d clients want a lock for %s each", benchCallers, display.Span(contendedFor)), got.at.Sub(asked))
+
+			m.add("contention", about, got.at.Sub(asked))
 			time.Sleep(contendedFor)
 			if err := got.guard.Unlock(); err != nil {
 				return err
@@ -299,6 +341,7 @@ func (m *Measurement) contention(ctx context.Context, clients []*mutex.Client) e
 func (m *Measurement) cleanUp() error {
 	ctx, cancel := context.WithTimeout(context.Background(), benchTTL)
 	defer cancel()
+
 	for l, err := range m.st.List(ctx, m.prefix) {
 		if err == nil {
 			_, err = m.st.Release(ctx, []store.Claim{{Name: l.Name, Owner: l.Owner}})
@@ -307,6 +350,7 @@ func (m *Measurement) cleanUp() error {
 			return fmt.Errorf("locks that start with %s may remain until they expire: %w", m.prefix, err)
 		}
 	}
+
 	return nil
 }
 
@@ -323,5 +367,6 @@ func (m *Measurement) Slowest() (slow tune.Measured) {
 			slow.Answer = max(slow.Answer, most)
 		}
 	}
+
 	return slow
 }

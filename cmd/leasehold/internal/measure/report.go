@@ -28,22 +28,33 @@ func (r Report) Text(width int) string {
 	rows := [][]string{{"", "MEDIAN", "90 %", "99 %", "SLOWEST", "COUNT", ""}}
 	for _, s := range r.series {
 		rows = append(rows, []string{
-			s.name, seconds(s.quantile(0.5)), seconds(s.quantile(0.9)), seconds(s.quantile(0.99)), seconds(s.quantile(1)),
-			chart.Number(float64(len(s.took))), s.about,
+			s.name,
+			seconds(s.quantile(0.5)),
+			seconds(s.quantile(0.9)),
+			seconds(s.quantile(0.99)),
+			seconds(s.quantile(1)),
+			chart.Number(float64(len(s.took))),
+			s.about,
 		})
 	}
+
 	text := fmt.Sprintf("%s\n%s locks per second, when %d callers acquire and release different locks.\n",
 		display.Fit(rows, width), chart.Number(r.locks), benchHandlers)
 	if len(r.Advice.Reasons) == 0 {
 		return text
 	}
+
 	rows = nil
 	for _, reason := range r.Advice.Reasons {
 		if reason.Setting == "connections" && r.Advice.Connections <= limits.DefaultConns {
 			reason.Value = "default"
 		}
-		rows = append(rows, []string{reason.Setting, reason.Value, reason.Why}, []string{"", "", "worst case: " + reason.Worst})
+		rows = append(rows,
+			[]string{reason.Setting, reason.Value, reason.Why},
+			[]string{"", "", "worst case: " + reason.Worst},
+		)
 	}
+
 	return fmt.Sprintf("%s\nRecommended:\n\n%s\n%s\n", text, display.Fit(rows, width), r.toPaste())
 }
 
@@ -57,16 +68,19 @@ func (r Report) toPaste() string {
 	if c.ConfirmTimeout > 0 {
 		code += ", ConfirmTimeout: " + goDuration(c.ConfirmTimeout)
 	}
+
 	text := code + "}"
 	if r.RunTTL > 0 {
 		text = fmt.Sprintf("leasehold run --ttl %v … # longer, since its command needs time to stop\n", r.RunTTL) + text
 	} else {
 		text = "// Only for the library: with this TTL, leasehold run may miss these goals.\n" + text
 	}
+
 	n := r.Advice.Connections
 	if n <= limits.DefaultConns {
 		return text
 	}
+
 	text += fmt.Sprintf("\nstoreConfig.MaxConns = %d // in the Config that you pass to Open", n)
 	switch dsn.Of(r.Store) {
 	case dsn.Postgres:
@@ -74,6 +88,7 @@ func (r Report) toPaste() string {
 	case dsn.SQLServer:
 		text += fmt.Sprintf("\n// If the store uses your pool, raise its SetMaxOpenConns by %d.", n)
 	}
+
 	return text
 }
 
@@ -91,6 +106,7 @@ func (r Report) Caveat() string {
 	if len(few) == 0 {
 		return ""
 	}
+
 	return "these figures come from too few samples to rely on: " + strings.Join(few, ", ") + "; use a longer --duration"
 }
 
@@ -117,12 +133,14 @@ func (r Report) WriteJSON(w io.Writer) error {
 		P99    float64 `json:"p99_seconds"`
 		Max    float64 `json:"max_seconds"`
 	}
+
 	type reason struct {
 		Setting string `json:"setting"`
 		Value   string `json:"value"`
 		Why     string `json:"why"`
 		Worst   string `json:"worst_case"`
 	}
+
 	type settings struct {
 		TTL         float64  `json:"ttl_seconds"`
 		RunTTL      float64  `json:"run_ttl_seconds,omitempty"`
@@ -133,23 +151,38 @@ func (r Report) WriteJSON(w io.Writer) error {
 		Takeover    float64  `json:"takeover_seconds"`
 		Reasons     []reason `json:"reasons"`
 	}
+
 	out := struct {
 		Store       string    `json:"store"`
 		Locks       float64   `json:"locks_per_second"`
 		Measured    []times   `json:"measured"`
 		Recommended *settings `json:"recommended"`
 	}{Store: r.Store, Locks: r.locks}
+
 	for _, s := range r.series {
 		out.Measured = append(out.Measured, times{
-			s.name, s.about, len(s.took),
-			s.quantile(0.5).Seconds(), s.quantile(0.9).Seconds(), s.quantile(0.99).Seconds(), s.quantile(1).Seconds(),
+			Name:   s.name,
+			About:  s.about,
+			Count:  len(s.took),
+			Median: s.quantile(0.5).Seconds(),
+			P90:    s.quantile(0.9).Seconds(),
+			P99:    s.quantile(0.99).Seconds(),
+			Max:    s.quantile(1).Seconds(),
 		})
 	}
-	if c := r.Advice.Config; len(r.Advice.Reasons) > 0 {
+
+	if len(r.Advice.Reasons) > 0 {
+		c := r.Advice.Config
 		out.Recommended = &settings{
-			TTL: c.TTL.Seconds(), Renew: c.Renew.Seconds(), Margin: c.Margin.Seconds(), Confirm: c.ConfirmTimeout.Seconds(),
-			RunTTL: r.RunTTL.Seconds(), Connections: r.Advice.Connections, Takeover: r.Advice.Takeover.Seconds(),
+			TTL:         c.TTL.Seconds(),
+			Renew:       c.Renew.Seconds(),
+			Margin:      c.Margin.Seconds(),
+			Confirm:     c.ConfirmTimeout.Seconds(),
+			RunTTL:      r.RunTTL.Seconds(),
+			Connections: r.Advice.Connections,
+			Takeover:    r.Advice.Takeover.Seconds(),
 		}
+
 		for _, why := range r.Advice.Reasons {
 			out.Recommended.Reasons = append(out.Recommended.Reasons, reason(why))
 		}
@@ -162,22 +195,33 @@ func (r Report) WriteSVG(file string) error {
 	picture := chart.Rows{
 		Title:    "How long locks take on " + display.Plain(r.Store),
 		Subtitle: "Bars: from the median to 99 %. Thin lines lead to the slowest. At the right: median, 99 %, slowest.",
-		Axis:     chart.LogAxis, Format: chart.Seconds,
+		Axis:     chart.LogAxis,
+		Format:   chart.Seconds,
 	}
+
 	for _, s := range r.series {
-		color := chart.Blue
 		if s.name == "timer" {
 			continue // it measures this machine instead of the store, and is often close to zero
 		}
+
+		color := chart.Blue
 		if s.name == "hand-over" || s.name == "contention" {
 			color = chart.Green
 		}
-		half, most, slowest := s.quantile(0.5), s.quantile(0.99), s.quantile(1)
+
+		median := s.quantile(0.5)
+		p99 := s.quantile(0.99)
+		slowest := s.quantile(1)
 		picture.Rows = append(picture.Rows, chart.Row{
-			Label: s.name, Color: color, From: half.Seconds(), To: most.Seconds(), Far: slowest.Seconds(),
-			Text: seconds(half) + " · " + seconds(most) + " · " + seconds(slowest),
+			Label: s.name,
+			Color: color,
+			From:  median.Seconds(),
+			To:    p99.Seconds(),
+			Far:   slowest.Seconds(),
+			Text:  seconds(median) + " · " + seconds(p99) + " · " + seconds(slowest),
 		})
 	}
+
 	var out bytes.Buffer
 	if err := picture.Write(&out); err != nil {
 		return err
