@@ -31,7 +31,8 @@ import (
 
 func main() {
 	addr := flag.String("addr", "localhost:8080", "address to listen on")
-	database := flag.String("db", "sqlite:accounts.db", "connection string of the database for the accounts and their locks")
+	database := flag.String("db", "sqlite:accounts.db",
+		"connection string of the database for the accounts and their locks")
 	flag.Parse()
 	if err := run(*addr, *database); err != nil {
 		log.Fatal(err)
@@ -47,8 +48,10 @@ func run(addr, database string) (err error) {
 	if err != nil {
 		return err
 	}
+
 	// Close cancels the requests that outlasted Shutdown, and waits for their locks, so it needs a timeout of its own.
 	defer func() { err = errors.Join(err, within(5*time.Second, locks.Close)) }()
+
 	mutex.SetDefault(locks)
 
 	bank, err := openBank(ctx, locks, database)
@@ -61,6 +64,7 @@ func run(addr, database string) (err error) {
 	server := &http.Server{Addr: addr, Handler: bank.routes(), ReadHeaderTimeout: 5 * time.Second}
 	failed := make(chan error, 1)
 	go func() { failed <- server.ListenAndServe() }()
+
 	select {
 	case err := <-failed:
 		return err
@@ -81,6 +85,7 @@ func openBank(ctx context.Context, locks *mutex.Client, database string) (*bank,
 	if err != nil {
 		return nil, err
 	}
+
 	// Without the option, a signal would free the lock while the server is still running the statement.
 	err = locks.Do(ctx, "migrations", func(ctx context.Context) error {
 		_, err := db.ExecContext(ctx, statements.create)
@@ -89,6 +94,7 @@ func openBank(ctx context.Context, locks *mutex.Client, database string) (*bank,
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
+
 	return &bank{db: db, sql: statements, wait: 2 * time.Second, verify: askFraudService}, nil
 }
 

@@ -22,6 +22,7 @@ func StartExport(ctx context.Context, locks *mutex.Client, account string, enque
 		return err
 	}
 	defer guard.Unlock()
+
 	handle, err := locks.Detach(guard, time.Hour) // This is the longest time that the message may wait in the queue.
 	if err != nil {
 		return err
@@ -29,6 +30,7 @@ func StartExport(ctx context.Context, locks *mutex.Client, account string, enque
 	if err := enqueue(Message{account, handle}); err != nil {
 		return errors.Join(err, locks.Release(context.WithoutCancel(ctx), handle))
 	}
+
 	return nil
 }
 

@@ -13,7 +13,12 @@ import (
 )
 
 // Once returns [mutex.Client.Once] as a task for a scheduler.
-func Once(locks *mutex.Client, name string, hold time.Duration, work func(context.Context) error) func(context.Context) error {
+func Once(
+	locks *mutex.Client,
+	name string,
+	hold time.Duration,
+	work func(context.Context) error,
+) func(context.Context) error {
 	return func(ctx context.Context) error {
 		_, err := locks.Once(ctx, name, hold, work)
 		return err

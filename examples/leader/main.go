@@ -38,15 +38,18 @@ func run(ctx context.Context, path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
+
 	st, err := sqlite.Open(path)
 	if err != nil {
 		return err
 	}
 	defer st.Close()
+
 	locks, err := mutex.New(st, mutex.Config{TTL: 3 * time.Second})
 	if err != nil {
 		return err
 	}
+
 	observer, err := leader.NewObserver(st, "leader")
 	if err != nil {
 		return err
@@ -57,6 +60,7 @@ func run(ctx context.Context, path string) error {
 		me := fmt.Sprint("process ", os.Getpid()) // a service would give its address
 		return leader.Run(ctx, locks, "leader", lead, mutex.WithMetadata(me))
 	})
+
 	for term, err := range observer.Changes(ctx) {
 		switch {
 		case err != nil:
@@ -67,6 +71,7 @@ func run(ctx context.Context, path string) error {
 			fmt.Println("the leader is", term.Note, "since", term.Since.Local().Format(time.TimeOnly))
 		}
 	}
+
 	return group.Wait()
 }
 
@@ -77,6 +82,7 @@ func lead(ctx context.Context) error {
 	fmt.Printf("process %d leads, term %d\n", os.Getpid(), guard.Token())
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-tick.C:

@@ -38,7 +38,10 @@ func (w *worker) run(ctx context.Context, id string) error {
 	me := workerPrefix + id
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { // leader.Run reacquires the lock if it is lost in an outage
-		return leader.Run(ctx, w.locks, me, func(ctx context.Context) error { <-ctx.Done(); return nil })
+		return leader.Run(ctx, w.locks, me, func(ctx context.Context) error {
+			<-ctx.Done()
+			return nil
+		})
 	})
 
 	partitions := w.locks.Any("partitions", w.partitions...)
@@ -49,18 +52,22 @@ func (w *worker) run(ctx context.Context, id string) error {
 			return group.Wait()
 		case <-time.After(balanceEvery):
 		}
+
 		share, err := w.share(ctx, me)
 		if err != nil {
 			continue // keep the share until the store is back
 		}
+
 		for len(stops) < share {
 			ctx, stop := context.WithCancel(ctx)
 			stops = append(stops, stop)
 			group.Go(func() error { return w.serve(ctx, partitions) })
 		}
+
 		for _, stop := range stops[share:] { // give back the partitions beyond the share
 			stop()
 		}
+
 		stops = stops[:share]
 	}
 }
@@ -76,6 +83,7 @@ func (w *worker) share(ctx context.Context, me string) (int, error) {
 			workers = append(workers, lease.Name)
 		}
 	}
+
 	rank := slices.Index(workers, me)
 	if rank < 0 {
 		return 0, nil // this worker does not hold its own lock, so the others do not count it

@@ -49,6 +49,7 @@ func (l *Lock) Write(ctx context.Context, fn func(context.Context) error) error 
 	return l.locks.Do(ctx, l.name, func(ctx context.Context) (err error) {
 		ctx, stop := context.WithCancelCause(ctx)
 		defer stop(nil)
+
 		guards := make(mutex.Guards, len(l.slots))
 		defer func() { err = errors.Join(err, guards.Unlock()) }()
 
@@ -58,11 +59,13 @@ func (l *Lock) Write(ctx context.Context, fn func(context.Context) error) error 
 				guard, err := l.locks.Lock(waiting, slot, mutex.WithParent(ctx))
 				if err == nil {
 					guards[i] = guard
-					context.AfterFunc(guard.Context(), func() { stop(context.Cause(guard.Context())) }) // if the slot is lost, a reader may get it
+					// If the slot is lost, a reader may get it.
+					context.AfterFunc(guard.Context(), func() { stop(context.Cause(guard.Context())) })
 				}
 				return err
 			})
 		}
+
 		if err := group.Wait(); err != nil {
 			return err
 		}

@@ -28,7 +28,8 @@ import (
 )
 
 func main() {
-	dir := flag.String("dir", filepath.Join(os.TempDir(), fmt.Sprint("leasehold-worker-", os.Getuid())), "directory for the lock file and the list; the next run continues the list")
+	defaultDir := filepath.Join(os.TempDir(), fmt.Sprint("leasehold-worker-", os.Getuid()))
+	dir := flag.String("dir", defaultDir, "directory for the lock file and the list; the next run continues the list")
 	items := flag.Int("items", 10, "how many items this process takes")
 	workers := flag.Int("workers", 2, "workers in this process")
 	work := flag.Duration("work", 300*time.Millisecond, "how long an item takes")
@@ -47,11 +48,13 @@ func run(ctx context.Context, dir string, items, workers int, work time.Duration
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
+
 	st, err := sqlite.Open(filepath.Join(dir, "locks.db"))
 	if err != nil {
 		return err
 	}
 	defer st.Close()
+
 	locks, err := mutex.New(st, mutex.Config{TTL: 5 * time.Second})
 	if err != nil {
 		return err
@@ -62,12 +65,13 @@ func run(ctx context.Context, dir string, items, workers int, work time.Duration
 		todo <- struct{}{}
 	}
 	close(todo)
+
 	group, stopping := errgroup.WithContext(ctx)
 	for n := range workers {
 		group.Go(func() error {
 			for range todo {
-				// A signal interrupts the wait for the lock, but not an item that is in progress, because WithoutCancel gives
-				// the work a context that the signal does not cancel.
+				// A signal interrupts the wait for the lock, but not an item that is in progress, because
+				// WithoutCancel gives the work a context that the signal does not cancel.
 				err := locks.Do(stopping, "list", func(ctx context.Context) error {
 					return takeOne(ctx, filepath.Join(dir, "list"), n, work)
 				}, mutex.WithoutCancel())
@@ -75,9 +79,11 @@ func run(ctx context.Context, dir string, items, workers int, work time.Duration
 					return err
 				}
 			}
+
 			return nil
 		})
 	}
+
 	err = group.Wait()
 	if errors.Is(err, context.Canceled) {
 		fmt.Println("stopped by a signal; no item is half done")
@@ -86,6 +92,7 @@ func run(ctx context.Context, dir string, items, workers int, work time.Duration
 
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
+
 	return errors.Join(err, locks.Close(closing))
 }
 
@@ -95,12 +102,15 @@ func takeOne(ctx context.Context, list string, worker int, work time.Duration) e
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	number := 0
 	if text := strings.TrimSpace(string(last)); text != "" {
-		if number, err = strconv.Atoi(text); err != nil {
+		number, err = strconv.Atoi(text)
+		if err != nil {
 			return err
 		}
 	}
+
 	number++
 	select {
 	case <-time.After(work):
@@ -110,6 +120,7 @@ func takeOne(ctx context.Context, list string, worker int, work time.Duration) e
 	if err := os.WriteFile(list, []byte(strconv.Itoa(number)), 0o600); err != nil {
 		return err
 	}
+
 	guard, _ := mutex.FromContext(ctx, "list")
 	fmt.Printf("process %d, worker %d: did item %d (token %d)\n", os.Getpid(), worker, number, guard.Token())
 	return nil
