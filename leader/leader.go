@@ -47,16 +47,22 @@ func Run(ctx context.Context, locks *mutex.Client, name string, lead func(contex
 	if ctx == nil || locks == nil || lead == nil {
 		return fmt.Errorf("leader: %w call of Run: the context, the client or the function is nil", mutex.ErrInvalid)
 	}
-	// If opts include WithMinHold, a standby waits for the current leader only if WithWait is given too. Its value does not matter.
+
+	// If opts include WithMinHold, a standby waits for the current leader only if WithWait is given too. Its value does
+	// not matter.
 	opts = append(slices.Clip(opts), mutex.WithWait(0), mutex.WithStandby())
-	for failures := 0; ; {
+
+	failures := 0
+	for {
 		var led bool
 		var failure error
 		var lasted time.Duration
 		err := locks.Do(ctx, name, func(term context.Context) error {
 			began := time.Now()
 			err := lead(term)
-			if led, lasted = true, time.Since(began); term.Err() == nil {
+			led = true
+			lasted = time.Since(began)
+			if term.Err() == nil {
 				failure = err
 			}
 			return err
@@ -64,17 +70,20 @@ func Run(ctx context.Context, locks *mutex.Client, name string, lead func(contex
 		switch {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // canceling ctx is the normal way to stop
-		case !led && !errors.Is(err, mutex.ErrHeld) && !errors.Is(err, mutex.ErrUnavailable):
+		case !led && !isTemporary(err):
 			return fmt.Errorf("leader: %w", err)
 		case failure != nil && lasted < termBackoff.Max:
 			failures++
 		case led:
 			failures = 0
 		}
+
 		pause := backoff.Jitter(termBackoff.Delay(failures))
 		if failure != nil {
-			locks.Logger().ErrorContext(ctx, "leasehold: the leader's work has failed", "name", name, "pause", pause, "err", failure.Error())
+			locks.Logger().ErrorContext(ctx, "leasehold: the leader's work has failed",
+				"name", name, "pause", pause, "err", failure.Error())
 		}
+
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
@@ -83,4 +92,9 @@ func Run(ctx context.Context, locks *mutex.Client, name string, lead func(contex
 			return fmt.Errorf("leader: %w", mutex.ErrClosed)
 		}
 	}
+}
+
+// isTemporary reports whether a candidate may still get the lock after this error.
+func isTemporary(err error) bool {
+	return errors.Is(err, mutex.ErrHeld) || errors.Is(err, mutex.ErrUnavailable)
 }
