@@ -19,7 +19,8 @@ const lastWrite = time.Second
 
 // stopped returns why the work must stop, or nil. A handler that has unlocked early may continue.
 func (rw *response) stopped() error {
-	if err := rw.guard.Err(); err != mutex.ErrUnlocked { //nolint:errorlint // a wrapped ErrUnlocked is about an outer guard
+	err := rw.guard.Err()
+	if err != mutex.ErrUnlocked { //nolint:errorlint // a wrapped ErrUnlocked is about an outer guard
 		return err
 	}
 	return nil
@@ -33,8 +34,10 @@ func (rw *response) watch() (stop func()) {
 		defer close(done)
 		rw.interrupt()
 	})
+
 	return func() {
-		if !cancel() {
+		prevented := cancel()
+		if !prevented {
 			<-done
 		}
 	}
@@ -46,7 +49,9 @@ func (rw *response) interrupt() {
 	if rw.stopped() == nil {
 		return
 	}
+
 	control := http.NewResponseController(rw.ResponseWriter)
+
 	// Set the read deadline only during a read. Once the body has been read, net/http would take the timeout for a dead
 	// connection, and cancel the context of every later request on it.
 	if rw.reading.Load() > 0 {
@@ -78,25 +83,37 @@ var errPanicked = errors.New("the handler panicked or called runtime.Goexit")
 func (rw *response) serve(next http.Handler, r *http.Request) {
 	var returned bool
 	defer func() {
-		if !returned && (hasContent(rw.status) || link.Of(rw.guard).Shared().Committed.Load() || errors.Is(rw.stopped(), mutex.ErrLost)) {
+		if returned {
+			return
+		}
+
+		mayHaveTakenEffect := hasContent(rw.status) || rw.committed() || errors.Is(rw.stopped(), mutex.ErrLost)
+		if mayHaveTakenEffect {
 			rw.failWithoutRetry(errPanicked, progress.Unknown)
 		}
 	}()
+
 	next.ServeHTTP(rw, r)
 	returned = true
 }
 
+// committed reports whether a transaction has committed under the lock.
+func (rw *response) committed() bool { return link.Of(rw.guard).Shared().Committed.Load() }
+
 // outcome returns the error of the work. It is called after the handler has returned, and before the guard is unlocked.
 func (rw *response) outcome() error {
 	stopped := rw.stopped()
-	lost := errors.Is(stopped, mutex.ErrLost)
 	rw.aborted = rw.cutsResponse(stopped)
-	if lost || rw.aborted || stopped != nil && rw.status == 0 {
+
+	lost := errors.Is(stopped, mutex.ErrLost)
+	stoppedBeforeResponse := stopped != nil && rw.status == 0
+	if lost || rw.aborted || stoppedBeforeResponse {
 		rw.failWithoutRetry(stopped, progress.Unknown)
 		return stopped
 	}
+
 	err := rw.statusError()
-	if err != nil && link.Of(rw.guard).Shared().Committed.Load() { // for example, a payment committed but its receipt failed
+	if err != nil && rw.committed() { // for example, a payment committed but its receipt failed
 		rw.failWithoutRetry(err, progress.Committed)
 	}
 	return err
@@ -104,10 +121,14 @@ func (rw *response) outcome() error {
 
 // statusError returns the failure that the status stands for, or nil.
 func (rw *response) statusError() error {
-	switch failure := rw.failure.Load(); {
-	case failure != nil && (rw.status >= http.StatusInternalServerError || !rw.handled):
+	failure := rw.failure.Load()
+	serverError := rw.status >= http.StatusInternalServerError
+	failed := serverError || !rw.handled
+
+	switch {
+	case failed && failure != nil:
 		return *failure
-	case rw.status >= http.StatusInternalServerError:
+	case serverError:
 		return fmt.Errorf("the handler responded with status %d", rw.status)
 	}
 	return nil
@@ -127,19 +148,24 @@ func (rw *response) finish(err error) {
 	if rw.status == 0 && err != nil { // otherwise net/http would send a 200
 		rw.replace(err)
 	}
-	switch failure := rw.failure.Load(); {
+
+	failure := rw.failure.Load()
+	lossLogged := failure != nil && errors.Is(*failure, mutex.ErrLost) // by Status
+
+	switch {
 	case rw.replaced != nil:
 		setHeader(rw.Header(), rw.header) // net/http reads trailers only now, so drop those that the handler has set since
 	case rw.aborted:
 		rw.warn("leasehold: a response was aborted because its work was stopped", err)
 		rw.abort()
-	case errors.Is(err, mutex.ErrLost) && (failure == nil || !errors.Is(*failure, mutex.ErrLost)): // otherwise Status has logged it
+	case errors.Is(err, mutex.ErrLost) && !lossLogged:
 		rw.warn("leasehold: a response was sent, but its lock was lost", err)
 	}
 }
 
 func (rw *response) warn(what string, err error) {
-	slog.WarnContext(rw.request.Context(), what, "method", rw.request.Method, "path", rw.request.URL.Path, "status", rw.status, "err", err)
+	slog.WarnContext(rw.request.Context(), what,
+		"method", rw.request.Method, "path", rw.request.URL.Path, "status", rw.status, "err", err)
 }
 
 // abort breaks off the response, so that the client can see that it is incomplete.
@@ -147,7 +173,9 @@ func (rw *response) abort() {
 	if rw.request.Context().Value(http.ServerContextKey) == nil {
 		return // without a server, as in a test with a recorder, the panic would end the program
 	}
+
 	control := http.NewResponseController(rw.ResponseWriter)
+
 	// Flush first, because clients automatically retry a request if the connection closes before the first byte of the
 	// response. HTTP/1.0 is the exception: there, closing the connection is the normal end of a body, so a flushed
 	// response would look complete.
@@ -155,6 +183,7 @@ func (rw *response) abort() {
 		_ = control.SetWriteDeadline(time.Now().Add(lastWrite))
 		_ = control.Flush()
 	}
+
 	_ = control.SetWriteDeadline(time.Unix(1, 0)) // in case a middleware such as gin's Recovery swallows the panic
 	panic(http.ErrAbortHandler)
 }

@@ -27,14 +27,19 @@ func (rw *response) innerRequest(ctx context.Context) *http.Request {
 	if ctx.Value(responseKey{}) != rw { // mutex.WithParent has replaced the request's context
 		ctx = requestValues{ctx, context.WithoutCancel(rw.request.Context())}
 	}
+
 	r := rw.request.WithContext(ctx)
+
 	// A body that can seek is already in memory or in a file, so no client can stall it.
-	if _, buffered := r.Body.(io.Seeker); r.Body != nil && r.Body != http.NoBody && !buffered {
+	_, buffered := r.Body.(io.Seeker)
+	hasBody := r.Body != nil && r.Body != http.NoBody
+	if hasBody && !buffered {
 		r.Body = &upload{ReadCloser: r.Body, response: rw}
 	}
 	if reflect.TypeOf(rw.request.Body) == limitedBody { // ParseForm limits a body of any other type to 10 MB
 		r.Body = http.MaxBytesReader(nil, r.Body, math.MaxInt64)
 	}
+
 	return r
 }
 
@@ -46,7 +51,8 @@ type requestValues struct {
 
 func (c requestValues) Value(key any) any {
 	value := c.request.Value(key)
-	if _, outerLock := value.(*mutex.Guard); value == nil || outerLock { // an outer lock would hide this one
+	_, outerLock := value.(*mutex.Guard)
+	if value == nil || outerLock { // an outer lock would hide this one
 		return c.Context.Value(key)
 	}
 	return value
@@ -74,15 +80,20 @@ func (u *upload) Read(p []byte) (int, error) {
 	if u.finished.Load() {
 		return u.ReadCloser.Read(p)
 	}
+
 	u.response.reading.Add(1) // before the check, so that either the check fails or interrupt sees this call
 	defer u.response.reading.Add(-1)
+
 	if err := u.response.stopped(); err != nil {
 		u.response.uploadCut.Store(true)
 		return 0, err
 	}
+
 	n, err := u.ReadCloser.Read(p)
 	u.received += int64(n)
-	u.finished.Store(err == io.EOF || n > 0 && u.received == u.response.request.ContentLength) // a decoder may stop before EOF
+
+	reachedLength := n > 0 && u.received == u.response.request.ContentLength // a decoder may stop before EOF
+	u.finished.Store(err == io.EOF || reachedLength)
 	return n, err
 }
 

@@ -43,11 +43,15 @@ func (rw *response) begin(status int) error {
 	if rw.status != 0 {
 		return rw.replaced
 	}
+
 	rw.status = status
 	rw.closeIfCut()
-	switch stopped := rw.stopped(); {
+
+	stopped := rw.stopped()
+	switch {
 	case stopped == nil:
-		rw.streaming.Store(hasContent(status) && rw.request.Method != http.MethodHead && !rw.complete())
+		hasBody := hasContent(status) && rw.request.Method != http.MethodHead
+		rw.streaming.Store(hasBody && !rw.complete())
 	case rw.uploadCut.Load() && status >= http.StatusBadRequest && status <= http.StatusInternalServerError:
 		// The handler has mistaken the failed read for a bad request or a bug. A higher status, such as 504, shows that
 		// it has recognized the real cause, so such a response is kept.
@@ -56,6 +60,7 @@ func (rw *response) begin(status int) error {
 		// A handler that sends its own 503 has noticed the loss, and its body may say more than ours.
 		rw.replace(stopped)
 	}
+
 	return rw.replaced
 }
 
@@ -73,7 +78,9 @@ func (rw *response) complete() bool {
 func (rw *response) replace(why error) {
 	setHeader(rw.Header(), rw.header) // drop the handler's headers, such as a cookie or a Location for its success
 	rw.closeIfCut()
-	rw.replaced, rw.status = why, Status(rw.ResponseWriter, rw.request, why)
+
+	rw.replaced = why
+	rw.status = Status(rw.ResponseWriter, rw.request, why)
 	http.Error(rw.ResponseWriter, http.StatusText(rw.status), rw.status)
 	rw.header = rw.Header().Clone()
 }
@@ -86,10 +93,18 @@ func (rw *response) closeIfCut() {
 }
 
 func (rw *response) WriteHeader(status int) {
-	informational := status < http.StatusOK && status != http.StatusSwitchingProtocols // the real status follows
-	if rw.replaced == nil && (informational || rw.begin(status) == nil) {
-		rw.ResponseWriter.WriteHeader(status)
+	if rw.replaced != nil {
+		return
 	}
+
+	informational := status < http.StatusOK && status != http.StatusSwitchingProtocols // the real status follows
+	if !informational {
+		if err := rw.begin(status); err != nil {
+			return
+		}
+	}
+
+	rw.ResponseWriter.WriteHeader(status)
 }
 
 func (rw *response) Write(p []byte) (int, error) {
@@ -102,7 +117,8 @@ func (rw *response) Write(p []byte) (int, error) {
 }
 
 func (rw *response) count(n int64) {
-	if rw.written += n; rw.complete() {
+	rw.written += n
+	if rw.complete() {
 		rw.streaming.Store(false)
 	}
 }
@@ -115,7 +131,9 @@ const sniffLen = 512
 
 // ReadFrom implements [io.ReaderFrom], so that files are still sent with sendfile.
 func (rw *response) ReadFrom(src io.Reader) (int64, error) {
-	first, err := io.Copy(struct{ io.Writer }{rw}, io.LimitReader(src, sniffLen)) // the response begins only if src has a byte
+	// The response begins only if src has a byte.
+	writeOnly := struct{ io.Writer }{rw} // hides ReadFrom, which io.Copy would call again
+	first, err := io.Copy(writeOnly, io.LimitReader(src, sniffLen))
 	if err != nil || first < sniffLen {
 		return first, err
 	}
@@ -135,7 +153,8 @@ func (rw *response) FlushError() error {
 // Hijack implements [http.Hijacker].
 func (rw *response) Hijack() (conn net.Conn, buf *bufio.ReadWriter, err error) {
 	err = rw.try(http.StatusSwitchingProtocols, func() error {
-		if conn, buf, err = http.NewResponseController(rw.ResponseWriter).Hijack(); err == nil {
+		conn, buf, err = http.NewResponseController(rw.ResponseWriter).Hijack()
+		if err == nil {
 			rw.streaming.Store(false) // the connection is the handler's now
 		}
 		return err
@@ -150,6 +169,7 @@ func (rw *response) try(status int, f func() error) error {
 	if err := rw.begin(status); err != nil {
 		return err
 	}
+
 	err := f()
 	if first && errors.Is(err, http.ErrNotSupported) {
 		rw.status = 0
