@@ -26,7 +26,12 @@ func (f *faulty) Passes(st store.Store) bool { return st == f }
 
 var errOutage = &store.UnavailableError{Err: errors.New("outage simulated by mutextest")}
 
-func unlessDown[In, Out any](ctx context.Context, f *faulty, call func(context.Context, In) (Out, error), in In) (out Out, _ error) {
+func unlessDown[In, Out any](
+	ctx context.Context,
+	f *faulty,
+	call func(context.Context, In) (Out, error),
+	in In,
+) (out Out, _ error) {
 	if f.outages.Load() > 0 {
 		return out, errOutage
 	}
