@@ -16,33 +16,45 @@ func reasons(a Advice, m Measured, g Goals) []Reason {
 	if g.Stop > 0 {
 		margin += fmt.Sprintf(", the work needs %v to stop", text(g.Stop))
 	}
+
 	silence := c.TTL - c.Margin - c.Renew*11/10
 	all := []Reason{
 		{
-			"TTL", text(c.TTL),
-			fmt.Sprintf("a lock survives %v without a response, and a latency of %v", text(g.Outage), text(2*(m.Answer+m.Lag))),
-			fmt.Sprintf("a crashed holder blocks the others for %v", text(a.Takeover)),
+			Setting: "TTL",
+			Value:   text(c.TTL),
+			Why: fmt.Sprintf("a lock survives %v without a response, and a latency of %v",
+				text(g.Outage), text(2*(m.Answer+m.Lag))),
+			Worst: fmt.Sprintf("a crashed holder blocks the others for %v", text(a.Takeover)),
 		}, {
-			"Renew", text(c.Renew),
-			fmt.Sprintf("%v are left when a renewal is sent: time for three attempts of %v", text(silence), text(silence/3)),
-			fmt.Sprintf("a holder learns of a broken lock after %v", text(c.Renew*11/10+2*m.Answer)),
+			Setting: "Renew",
+			Value:   text(c.Renew),
+			Why: fmt.Sprintf("%v are left when a renewal is sent: time for three attempts of %v",
+				text(silence), text(silence/3)),
+			Worst: fmt.Sprintf("a holder learns of a broken lock after %v", text(c.Renew*11/10+2*m.Answer)),
 		}, {
-			"Margin", text(c.Margin),
-			margin,
-			fmt.Sprintf("work that continues for more than %v after the end of its context can overlap with the next holder's", text(c.Margin-g.Skew-m.Timer)),
+			Setting: "Margin",
+			Value:   text(c.Margin),
+			Why:     margin,
+			Worst: fmt.Sprintf("work that continues for more than %v after the end of its context "+
+				"can overlap with the next holder's", text(c.Margin-g.Skew-m.Timer)),
 		},
 	}
+
 	if c.ConfirmTimeout > 0 {
 		all = append(all, Reason{
-			"ConfirmTimeout", text(c.ConfirmTimeout),
-			fmt.Sprintf("the replicas needed up to %v", text(m.Lag)),
-			"while a replica is further behind, or down, no lock can be acquired",
+			Setting: "ConfirmTimeout",
+			Value:   text(c.ConfirmTimeout),
+			Why:     fmt.Sprintf("the replicas needed up to %v", text(m.Lag)),
+			Worst:   "while a replica is further behind, or down, no lock can be acquired",
 		})
 	}
+
 	return append(all, Reason{
-		"connections", strconv.Itoa(a.Connections),
-		fmt.Sprintf("enough for %d locks per second and %d held locks; a store opens only those that it needs", g.Rate, g.Held),
-		"while the database stalls, each process can reach its limit",
+		Setting: "connections",
+		Value:   strconv.Itoa(a.Connections),
+		Why: fmt.Sprintf("enough for %d locks per second and %d held locks; a store opens only those that it needs",
+			g.Rate, g.Held),
+		Worst: "while the database stalls, each process can reach its limit",
 	})
 }
 

@@ -105,22 +105,28 @@ func Recommend(m Measured, g Goals) (Advice, error) {
 		return Advice{}, fmt.Errorf("%w: a measured value or a goal is negative", store.ErrInvalid)
 	}
 	if slices.Max(times) > clock.MaxTTL || max(g.Held, g.Rate) > maxCount {
-		return Advice{}, fmt.Errorf("%w: a measured value or a goal is too great: times can be up to %v, numbers up to %d", store.ErrInvalid, clock.MaxTTL, maxCount)
+		return Advice{}, fmt.Errorf("%w: a measured value or a goal is too great: "+
+			"times can be up to %v, numbers up to %d", store.ErrInvalid, clock.MaxTTL, maxCount)
 	}
+
 	g = g.withDefaults()
 	unhurried := g
 	unhurried.Takeover = 0
 	if a, _ := solve(m, unhurried); a.Config.TTL > clock.MaxTTL {
-		return Advice{}, fmt.Errorf("%w goals: they need a TTL of %v, and %v is the longest", store.ErrInvalid, a.Config.TTL, clock.MaxTTL)
+		return Advice{}, fmt.Errorf("%w goals: they need a TTL of %v, and %v is the longest",
+			store.ErrInvalid, a.Config.TTL, clock.MaxTTL)
 	}
+
 	a, ok := solve(m, g)
 	if !ok {
 		return Advice{}, contradiction(m, g)
 	}
+
 	// Each batch of renewals can need three connections, one for each attempt. A Lock and its Unlock each use a
 	// connection for one round trip, until there are so many that they are batched.
 	batches := (g.Held + store.MaxBatch - 1) / store.MaxBatch
-	needed := 3*batches + int(min(max(1, math.Ceil(2*float64(g.Rate)*m.Answer.Seconds())), maxStatements))
+	inFlight := math.Ceil(2 * float64(g.Rate) * m.Answer.Seconds())
+	needed := 3*batches + int(min(max(1, inFlight), maxStatements))
 
 	// A limit below the default saves nothing, because a store opens only the connections that it needs. It would take away
 	// those that replace a silent connection.
@@ -137,6 +143,7 @@ func solve(m Measured, g Goals) (Advice, bool) {
 	// three attempts of equal length. Attempts during the outage can be lost on dead connections, so the last attempt
 	// must begin after the outage, and must have enough time for a slow response.
 	silence := max(g.Outage*3/2+3*slow+pauses, leastSilence)
+
 	// A waiter's request may be in flight when the row expires, and still be refused, so a takeover can need two
 	// requests.
 	blocked := notice + 2*slow
@@ -145,18 +152,24 @@ func solve(m Measured, g Goals) (Advice, bool) {
 	// A renewal is sent at most 1.1 intervals after the last one. With the default ratios, TTL/3 and TTL/10, this
 	// leaves 8/15 of the TTL.
 	ttl := roundUp(silence * 15 / 8)
-	renew, margin := ttl/3, ttl/10
+	renew := ttl / 3
+	margin := ttl / 10
 	if renew > clock.MaxRenew || margin < least {
-		renew, margin = roundDown(min(renew, clock.MaxRenew)), roundUp(max(margin, least))
+		renew = roundDown(min(renew, clock.MaxRenew))
+		margin = roundUp(max(margin, least))
 		ttl = roundUp(silence + renew*11/10 + margin)
 	}
-	if most := roundDown(max(g.Takeover-blocked, 0)); g.Takeover > 0 && ttl > most {
-		ttl, margin = most, roundUp(max(most/10, least))
+
+	most := roundDown(max(g.Takeover-blocked, 0))
+	if g.Takeover > 0 && ttl > most {
+		ttl = most
+		margin = roundUp(max(most/10, least))
 		renew = roundDown((ttl - margin - silence) * 10 / 11)
 		if renew < silence/fastest {
 			return Advice{}, false
 		}
 	}
+
 	a := Advice{Config: mutex.Config{TTL: ttl, Renew: renew, Margin: margin}, Takeover: ttl + blocked}
 	if m.Lag > 0 {
 		a.Config.ConfirmTimeout = roundUp(max(2*slow, min(time.Second, silence/2)))
@@ -166,14 +179,24 @@ func solve(m Measured, g Goals) (Advice, bool) {
 
 // contradiction returns an error that says how to change one of the goals.
 func contradiction(m Measured, g Goals) error {
-	longer, shorter := g, g
-	for ok := false; !ok; _, ok = solve(m, longer) {
+	longer := g
+	for {
 		longer.Takeover = roundUp(longer.Takeover * 21 / 20)
+		if _, ok := solve(m, longer); ok {
+			break
+		}
 	}
-	for ok := false; !ok && shorter.Outage > time.Millisecond; _, ok = solve(m, shorter) {
+
+	shorter := g
+	for shorter.Outage > time.Millisecond {
 		shorter.Outage = max(roundDown(shorter.Outage*19/20), time.Millisecond)
+		if _, ok := solve(m, shorter); ok {
+			break
+		}
 	}
-	err := fmt.Errorf("%w goals: a lock that survives %v without a response from this store can block the others for %v after a crash, not only for %v",
+
+	err := fmt.Errorf("%w goals: a lock that survives %v without a response from this store "+
+		"can block the others for %v after a crash, not only for %v",
 		store.ErrInvalid, text(g.Outage), longer.Takeover, text(g.Takeover))
 	if _, ok := solve(m, shorter); ok {
 		err = fmt.Errorf("%w; allow that, or ask for an outage of at most %v", err, shorter.Outage)
@@ -191,6 +214,7 @@ func (g Goals) withDefaults() Goals {
 	if g.Rate == 0 {
 		g.Rate = defaultRate
 	}
+
 	return g
 }
 
