@@ -23,13 +23,20 @@ const (
 )
 
 // buckets are the histogram boundaries in seconds. They range from one round trip to a job that takes an hour.
-var buckets = metric.WithExplicitBucketBoundaries(0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 900, 3600)
+var buckets = metric.WithExplicitBucketBoundaries(
+	0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 900, 3600,
+)
 
 type metrics struct {
-	waitDuration, holdDuration metric.Float64Histogram
-	waiters, standbys, locks   metric.Int64UpDownCounter
-	losses, breakerChanges     metric.Int64Counter
-	failures, overloads        metric.Int64Counter
+	waitDuration   metric.Float64Histogram
+	holdDuration   metric.Float64Histogram
+	waiters        metric.Int64UpDownCounter
+	standbys       metric.Int64UpDownCounter
+	locks          metric.Int64UpDownCounter
+	losses         metric.Int64Counter
+	breakerChanges metric.Int64Counter
+	failures       metric.Int64Counter
+	overloads      metric.Int64Counter
 }
 
 func newMetrics(meter metric.Meter) (m metrics, err error) {
@@ -61,12 +68,15 @@ func newMetrics(meter metric.Meter) (m metrics, err error) {
 	for reason := mutex.Unconfirmed; reason <= mutex.Abandoned; reason++ {
 		m.losses.Add(context.Background(), 0, metric.WithAttributes(keyReason.String(reason.String())))
 	}
+
 	for phase := breaker.Closed; phase <= breaker.HalfOpen; phase++ {
 		m.breakerChanges.Add(context.Background(), 0, metric.WithAttributes(keyBreaker.String(phase.String())))
 	}
+
 	for _, class := range []error{mutex.ErrUnavailable, mutex.ErrMisconfigured} {
 		m.failures.Add(context.Background(), 0, metric.WithAttributes(keyErrorType.String(errorType(class))))
 	}
+
 	m.overloads.Add(context.Background(), 0)
 	return m, nil
 }

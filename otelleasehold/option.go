@@ -52,7 +52,9 @@ func Match(patterns ...string) func(name string) string {
 	patterns = slices.Clone(patterns)
 	return func(name string) string {
 		for _, pattern := range patterns {
-			if prefix, star := strings.CutSuffix(pattern, "*"); name == pattern || star && strings.HasPrefix(name, prefix) {
+			prefix, star := strings.CutSuffix(pattern, "*")
+			prefixMatches := star && strings.HasPrefix(name, prefix)
+			if prefixMatches || name == pattern {
 				return pattern
 			}
 		}

@@ -29,11 +29,17 @@ func NewTracer(options ...Option) (mutex.Tracer, error) {
 	for _, o := range options {
 		o.apply(&c)
 	}
+
 	m, err := newMetrics(cmp.Or(c.meterProvider, otel.GetMeterProvider()).Meter(ScopeName))
 	if err != nil {
 		return nil, fmt.Errorf("otelleasehold: %w", err)
 	}
-	return &tracer{config: c, metrics: m, spans: cmp.Or(c.tracerProvider, otel.GetTracerProvider()).Tracer(ScopeName)}, nil
+
+	return &tracer{
+		config:  c,
+		metrics: m,
+		spans:   cmp.Or(c.tracerProvider, otel.GetTracerProvider()).Tracer(ScopeName),
+	}, nil
 }
 
 type tracer struct {
@@ -77,7 +83,10 @@ type stageKey struct {
 	span   string
 }
 
-const waitSpan, holdSpan = "leasehold.wait", "leasehold.hold"
+const (
+	waitSpan = "leasehold.wait"
+	holdSpan = "leasehold.hold"
+)
 
 func (t *tracer) start(ctx context.Context, s *stage, spanName, name string) context.Context {
 	_, s.span = t.spans.Start(ctx, spanName, trace.WithAttributes(s.class...))
@@ -121,7 +130,8 @@ func (t *tracer) startWait(ctx context.Context, wait *stage, name string) contex
 }
 
 func (t *tracer) countWaiter(ctx context.Context, wait *stage, n int64) {
-	if t.waiters.Add(ctx, n, wait.with()); wait.standby {
+	t.waiters.Add(ctx, n, wait.with())
+	if wait.standby {
 		t.standbys.Add(ctx, n, wait.with())
 	}
 }
@@ -135,6 +145,7 @@ func (t *tracer) WaitEnd(ctx context.Context, e mutex.Event) {
 	if wait == nil {
 		return
 	}
+
 	var outcome []attribute.KeyValue
 	switch {
 	case e.Err == nil:
@@ -143,11 +154,14 @@ func (t *tracer) WaitEnd(ctx context.Context, e mutex.Event) {
 	case errors.Is(e.Err, mutex.ErrHeld):
 		outcome = append(outcome, keyResult.String("refused"))
 	default:
-		outcome = append(outcome, keyResult.String("failed"), t.fail(wait.span, e.Err))
+		failure := t.fail(wait.span, e.Err)
+		outcome = append(outcome, keyResult.String("failed"), failure)
 	}
+
 	if errors.Is(e.Err, mutex.ErrOverloaded) {
 		t.overloads.Add(ctx, 1)
 	}
+
 	t.countWaiter(ctx, wait, -1)
 	t.waitDuration.Record(ctx, e.Waited.Seconds(), wait.with(outcome...))
 	wait.span.SetAttributes(outcome...)
@@ -157,15 +171,19 @@ func (t *tracer) WaitEnd(ctx context.Context, e mutex.Event) {
 func (t *tracer) HoldStart(ctx context.Context, e mutex.Event) context.Context {
 	wait := cmp.Or(t.stage(ctx, waitSpan, e.Owner), &stage{})
 	hold := &stage{owner: e.Owner, class: wait.class, state: "held"}
-	if len(wait.class) == 0 || wait.class[0] == keyClass.String(otherClass) { // the label of a set has no class, but the acquired name may have one
+
+	// The label of a set has no class, but the acquired name may have one.
+	if len(wait.class) == 0 || wait.class[0] == keyClass.String(otherClass) {
 		if class := t.class(e.Name); class != nil {
 			hold.class = class
 		}
 	}
+
 	ctx = t.start(ctx, hold, holdSpan, e.Name)
 	if t.namesInSpans {
 		hold.span.SetAttributes(keyOwner.String(e.Owner))
 	}
+
 	t.count(ctx, hold, 1)
 	if wait.standby {
 		// A standby may hold its lock for weeks. As one trace, all its work would share a single sampling decision, and the
@@ -180,6 +198,7 @@ func (t *tracer) HoldChange(ctx context.Context, e mutex.HoldEvent) {
 	if hold == nil {
 		return
 	}
+
 	t.count(ctx, hold, -1)
 	switch {
 	case e.AtRisk:
@@ -189,6 +208,7 @@ func (t *tracer) HoldChange(ctx context.Context, e mutex.HoldEvent) {
 	default:
 		hold.state = "held"
 	}
+
 	t.count(ctx, hold, 1)
 	hold.span.AddEvent("leasehold."+hold.state, trace.WithTimestamp(e.At))
 }
@@ -198,15 +218,18 @@ func (t *tracer) HoldEnd(ctx context.Context, e mutex.HoldEvent) {
 	if hold == nil {
 		return
 	}
+
 	var outcome []attribute.KeyValue
 	if e.Err != nil {
-		outcome = append(outcome, t.fail(hold.span, e.Err))
+		failure := t.fail(hold.span, e.Err)
+		outcome = append(outcome, failure)
 	}
 	if e.Reason != 0 {
 		reason := keyReason.String(e.Reason.String())
 		t.losses.Add(ctx, 1, metric.WithAttributes(reason))
 		hold.span.SetAttributes(reason)
 	}
+
 	t.count(ctx, hold, -1)
 	t.holdDuration.Record(ctx, e.Held.Seconds(), hold.with(outcome...))
 	hold.span.SetAttributes(outcome...)
