@@ -74,5 +74,6 @@ func failure(check string, err error) store.Finding {
 	default:
 		f.Remedy = changed
 	}
+
 	return f
 }

@@ -41,6 +41,7 @@ func confirmGrant(ctx context.Context, s *Scratch, replicas *call.Replicas) erro
 	if err != nil {
 		return err
 	}
+
 	l.Left = 0 // this marks a new grant, whose checks leave a connection to those of held locks
 
 	why := errors.New("at least one of them does not show it")

@@ -80,6 +80,7 @@ func (s *Scratch) refusal(ctx context.Context, c store.Claim, owner string) (*st
 	case owner != "" && held.Lease.Metadata != metadata:
 		return nil, fmt.Errorf("the row has the metadata %q instead of %q", held.Lease.Metadata, metadata)
 	}
+
 	return held, nil
 }
 
