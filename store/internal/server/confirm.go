@@ -35,33 +35,40 @@ func (s *Server) Confirm(ctx context.Context, leases []store.Lease) ([]time.Time
 	if len(leases) == 0 || len(s.replicas) == 0 {
 		return confirmed, nil
 	}
-	looks, errs := make([]Look, len(s.replicas)), make([]error, len(s.replicas))
+
+	looks := make([]Look, len(s.replicas))
+	errs := make([]error, len(s.replicas))
 	grants := !slices.ContainsFunc(leases, func(l store.Lease) bool { return l.Left > 0 }) // see [store.Confirmer]
 	var wait sync.WaitGroup
+
 	for i, n := range s.replicas {
 		wait.Go(func() { looks[i], errs[i] = n.Look(ctx, leases, grants) })
 	}
 	wait.Wait()
 
-	replica, byServer := false, map[string]Replica{}
+	anyReplica := false
+	byServer := map[string]Replica{}
 	for i, n := range s.replicas {
 		if errs[i] != nil {
 			return confirmed, fmt.Errorf("replica %s: %w", n.Address, errs[i])
 		}
 		if other, twice := byServer[looks[i].Server]; twice {
-			return confirmed, s.wrong(fmt.Sprintf("%s and %s lead to the same server (%s)", other.Address, n.Address, looks[i].Server))
+			same := fmt.Sprintf("%s and %s lead to the same server (%s)", other.Address, n.Address, looks[i].Server)
+			return confirmed, s.wrong(same)
 		}
 		byServer[looks[i].Server] = n
-		replica = replica || looks[i].Replica
+		anyReplica = anyReplica || looks[i].Replica
 	}
+
 	none := "none of the replicas is a " + s.primary.Replica
 	switch {
-	case replica:
+	case anyReplica:
 	case len(s.replicas) == 1:
 		return confirmed, s.wrong(none)
 	default: // probably a failover after which the old primary is still running
 		return confirmed, &store.UnavailableError{Op: "confirm", Err: errors.New(none + ": " + s.primary.Naming)}
 	}
+
 	copy(confirmed, looks[0].Expires)
 	for _, l := range looks[1:] {
 		for i, expires := range l.Expires {
@@ -70,6 +77,7 @@ func (s *Server) Confirm(ctx context.Context, leases []store.Lease) ([]time.Time
 			}
 		}
 	}
+
 	return confirmed, nil
 }
 

@@ -44,6 +44,7 @@ const hostTimeout = 10 * time.Second
 func examineAll(ctx context.Context, listed []Host) []examined {
 	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()
+
 	all := make([]examined, len(listed))
 	var wg sync.WaitGroup
 	for i, host := range listed {
@@ -51,7 +52,8 @@ func examineAll(ctx context.Context, listed []Host) []examined {
 			defer host.Close()
 			e := &all[i]
 			e.address = host.Address
-			if e.measured, e.err = measure(ctx, host); e.err == nil {
+			e.measured, e.err = measure(ctx, host)
+			if e.err == nil {
 				e.identity, e.err = host.Identify(ctx)
 			}
 		})
@@ -66,12 +68,17 @@ func (s *Server) diagnoseUnusableHosts(ctx context.Context) []store.Finding {
 	if s.primary.Hosts == nil {
 		return nil
 	}
+
 	all := examineAll(ctx, s.primary.Hosts())
 	first := slices.IndexFunc(all, func(h examined) bool { return h.err == nil })
 	if first < 0 {
 		return nil
 	}
-	topology := store.Finding{Check: "topology", Found: "the store uses none of the hosts; clocks are compared with " + all[first].address}
+
+	topology := store.Finding{
+		Check: "topology",
+		Found: "the store uses none of the hosts; clocks are compared with " + all[first].address,
+	}
 	return append([]store.Finding{topology}, s.diagnoseHosts(all, &all[first].measured)...)
 }
 
@@ -86,14 +93,18 @@ func (s *Server) diagnoseHosts(all []examined, clock *measured) (list []store.Fi
 			list = append(list, f)
 			continue
 		}
+
 		f := s.compare(host.measured, *clock)
 		f.Check = check
 		if facts := host.identity.String(); facts != "" {
 			f.Found += "; " + facts
 		}
 		if conflict := findConflict(host, all); conflict.Found != "" {
-			f.Found, f.Remedy, f.Problem = f.Found+"; "+conflict.Found, conflict.Remedy, conflict.Problem
+			f.Found += "; " + conflict.Found
+			f.Remedy = conflict.Remedy
+			f.Problem = conflict.Problem
 		}
+
 		list = append(list, f)
 	}
 	return list
@@ -111,31 +122,57 @@ func findConflict(host examined, all []examined) store.Finding {
 		}
 		return strings.Join(addresses, ", ")
 	}
+
 	switch n.Role {
 	case hosts.Outsider:
-		return store.Finding{Found: "it is writable although it is not a member", Remedy: OutsiderRemedy, Problem: true}
-	case hosts.Replica:
-		if foreign := primaries(func(p Identity) bool { return p.IsForeign(n.Node) }); foreign != "" {
-			return store.Finding{Found: "it belongs to another system than " + foreign, Remedy: "list only the nodes of one cluster in the connection string"}
+		return store.Finding{
+			Found:   "it is writable although it is not a member",
+			Remedy:  OutsiderRemedy,
+			Problem: true,
 		}
-		if n.SyncStandbys == 0 && primaries(func(p Identity) bool { return p.SyncStandbys > 0 }) != "" {
-			return store.Finding{Found: "its synchronous_standby_names is empty, so after a promotion it would commit without a standby",
-				Remedy: "set synchronous_standby_names on every node, unless a manager such as Patroni sets it at the promotion"}
+	case hosts.Replica:
+		foreign := primaries(func(p Identity) bool { return p.IsForeign(n.Node) })
+		if foreign != "" {
+			return store.Finding{
+				Found:  "it belongs to another system than " + foreign,
+				Remedy: "list only the nodes of one cluster in the connection string",
+			}
+		}
+
+		synchronous := primaries(func(p Identity) bool { return p.SyncStandbys > 0 })
+		if n.SyncStandbys == 0 && synchronous != "" {
+			return store.Finding{
+				Found: "its synchronous_standby_names is empty, so after a promotion it would commit without a standby",
+				Remedy: "set synchronous_standby_names on every node, " +
+					"unless a manager such as Patroni sets it at the promotion",
+			}
 		}
 	case hosts.Primary:
 		// Only a majority proves which primary is the right one. A later timeline does not, because an accidental
 		// promotion starts one too.
 		isRival := func(p Identity) bool { return !p.SharesLocks(n.Node, len(all)) }
 		majority := primaries(func(p Identity) bool { return isRival(p) && p.HasMajority(len(all)) })
-		switch rivals := primaries(isRival); {
-		case rivals == "", n.HasMajority(len(all)) && majority == "":
-		case majority != "" && !n.HasMajority(len(all)):
-			return store.Finding{Found: "split brain: it is separate from " + majority + ", which are the majority", Problem: true,
-				Remedy: "stop this node, and let it rejoin the cluster"}
+		rivals := primaries(isRival)
+		outvotesRivals := n.HasMajority(len(all)) && majority == ""
+		outvoted := majority != "" && !n.HasMajority(len(all))
+
+		switch {
+		case rivals == "", outvotesRivals:
+		case outvoted:
+			return store.Finding{
+				Found:   "split brain: it is separate from " + majority + ", which are the majority",
+				Problem: true,
+				Remedy:  "stop this node, and let it rejoin the cluster",
+			}
 		default:
-			return store.Finding{Found: "split brain: it is a primary, and independent of " + rivals, Remedy: hosts.SplitBrainRemedy, Problem: true}
+			return store.Finding{
+				Found:   "split brain: it is a primary, and independent of " + rivals,
+				Remedy:  hosts.SplitBrainRemedy,
+				Problem: true,
+			}
 		}
 	}
+
 	return store.Finding{}
 }
 
@@ -148,8 +185,11 @@ func diagnoseMembership(inUse Identity) []store.Finding {
 	if inUse.Role != hosts.Outsider {
 		return nil
 	}
-	return []store.Finding{{Check: "membership", Remedy: OutsiderRemedy,
-		Found: "the server is configured for a cluster but runs outside it, so other nodes can grant the same locks"}}
+	return []store.Finding{{
+		Check:  "membership",
+		Remedy: OutsiderRemedy,
+		Found:  "the server is configured for a cluster but runs outside it, so other nodes can grant the same locks",
+	}}
 }
 
 // missingStandbys returns the finding for a primary that lacks its quorum.
@@ -170,6 +210,7 @@ func diagnoseQuorumSize(inUse Identity, listed []examined) []store.Finding {
 	if k == 0 {
 		return nil
 	}
+
 	servers := map[string]bool{}
 	for _, host := range listed {
 		if host.err != nil {
@@ -181,6 +222,7 @@ func diagnoseQuorumSize(inUse Identity, listed []examined) []store.Finding {
 			k = min(k, host.identity.SyncStandbys)
 		}
 	}
+
 	nodes := max(len(servers), 1+inUse.Followers)
 	f := store.Finding{Check: "quorum", Found: fmt.Sprintf("a commit needs %d of %d nodes", k+1, nodes)}
 	if 2*k+2 <= nodes {
@@ -188,5 +230,6 @@ func diagnoseQuorumSize(inUse Identity, listed []examined) []store.Finding {
 		f.Remedy = fmt.Sprintf("use ANY %d in synchronous_standby_names on every node, or list in it only %d nodes, "+
 			"and never promote another one", nodes/2, 2*k+1)
 	}
+
 	return []store.Finding{f}
 }

@@ -30,26 +30,32 @@ const (
 
 // diagnoseTopology reports how the servers are arranged, and what a failover can cost.
 func (s *Server) diagnoseTopology(ctx context.Context, primary measured, inUse Identity, checks Checks) []store.Finding {
-	p, named := &s.primary, len(s.replicas) > 0
+	p := &s.primary
+	named := len(s.replicas) > 0
 	if checks.Topology != nil && !named {
-		if list := checks.Topology(ctx); len(list) > 0 {
+		list := checks.Topology(ctx)
+		if len(list) > 0 {
 			return list
 		}
 	}
+
 	var q *Quorum
-	var listed []examined
 	if p.Quorum != nil {
 		q = p.Quorum(ctx)
 	}
+
+	var listed []examined
 	if p.Hosts != nil {
 		listed = examineAll(ctx, p.Hosts())
 	}
+
 	standby := slices.ContainsFunc(listed, func(h examined) bool { return h.err == nil && h.Replica })
 	topology, replicas := s.describeTopology(ctx, q, standby)
 	list := []store.Finding{topology}
 	if q != nil {
 		list = append(list, q.diagnoseFailover())
 	}
+
 	list = append(list, diagnoseMembership(inUse)...)
 	switch {
 	case inUse.Role == hosts.Primary && inUse.Quorum == hosts.LacksQuorum:
@@ -57,53 +63,69 @@ func (s *Server) diagnoseTopology(ctx context.Context, primary measured, inUse I
 	case q != nil && !named:
 		list = append(list, diagnoseQuorumSize(inUse, listed)...)
 	}
-	if list = append(list, s.diagnoseHosts(listed, &primary)...); replicas.Found != "" {
+
+	list = append(list, s.diagnoseHosts(listed, &primary)...)
+	if replicas.Found != "" {
 		list = append(list, replicas)
 	}
 	if named {
 		list = append(list, s.diagnoseReplicas(ctx, primary)...)
 	}
+
 	return list
 }
 
 // describeTopology names the kind of setup, and says whether it needs Config.Replicas, which is so only if a failover can
 // lose commits. q may be nil. standby is true if a host of the connection string is a replica.
 func (s *Server) describeTopology(ctx context.Context, q *Quorum, standby bool) (topology, replicas store.Finding) {
-	p, named := &s.primary, len(s.replicas) > 0
+	p := &s.primary
+	named := len(s.replicas) > 0
 	replicas.Check = "replicas"
-	switch how := p.Replicated(ctx); {
+
+	how := p.Replicated(ctx)
+	switch {
 	case q != nil && q.Writers && named:
 		topology = q.Topology
 		replicas.Found = "some are named, but this cluster needs none, and a node that can write confirms nothing"
 		replicas.Remedy = "remove Config.Replicas or --replica, and list the nodes as hosts in the connection string"
 	case q != nil && !named:
-		topology, replicas.Found = q.Topology, "none are named: with them, any node that is down would stop all locks"
+		topology = q.Topology
+		replicas.Found = "none are named: with them, any node that is down would stop all locks"
 	case named:
-		topology.Found = "a primary with replicas that confirm each lock: a failover loses none, but a node that is down stops all locks"
+		topology.Found = "a primary with replicas that confirm each lock: " +
+			"a failover loses none, but a node that is down stops all locks"
 	case how != "" || standby:
-		topology.Found = "a primary with replicas that may be behind: a failover can lose locks, and let two processes hold one"
+		topology.Found = "a primary with replicas that may be behind: " +
+			"a failover can lose locks, and let two processes hold one"
 		replicas.Found = "none are named, but " + cmp.Or(how, "a host in the connection string is a "+p.Replica)
-		replicas.Remedy = "if another server can become primary without the last commits, name all nodes with Config.Replicas or --replica"
+		replicas.Remedy = "if another server can become primary without the last commits, " +
+			"name all nodes with Config.Replicas or --replica"
 	default:
-		topology.Found = "a single server, as far as this " + p.User + " can see: while it is down, no lock is granted or renewed"
+		topology.Found = "a single server, as far as this " + p.User + " can see: " +
+			"while it is down, no lock is granted or renewed"
 		replicas.Found = "none are named: name them if a failover can lose commits"
 	}
+
 	topology.Check = "topology"
 	return topology, replicas
 }
 
 func (q *Quorum) diagnoseFailover() store.Finding {
 	f := store.Finding{Check: "failover"}
-	takes := fmt.Sprintf("commits stop for about %v when a node dies: locks with the default TTL of %v ", q.Failover, defaultTTL)
-	switch needed := outagesPerTTL * q.Failover; {
+	takes := fmt.Sprintf("commits stop for about %v when a node dies: locks with the default TTL of %v ",
+		q.Failover, defaultTTL)
+	needed := outagesPerTTL * q.Failover
+	switch {
 	case q.Failover == 0:
 		f.Found = fmt.Sprintf("the server does not say how long it takes: locks with the default TTL of %v outlast %v, "+
 			"and a slower one needs a TTL of %d times its length", defaultTTL, defaultTTL/outagesPerTTL, outagesPerTTL)
 	case needed > defaultTTL:
-		f.Found, f.Remedy = takes+"may be lost", fmt.Sprintf("%s, or give locks a TTL of %v", q.Faster, needed)
+		f.Found = takes + "may be lost"
+		f.Remedy = fmt.Sprintf("%s, or give locks a TTL of %v", q.Faster, needed)
 	default:
 		f.Found = takes + "outlast that"
 	}
+
 	return f
 }
 
@@ -128,12 +150,14 @@ type measured struct {
 func measure(ctx context.Context, n Node) (m measured, err error) {
 	for range 2 { // the first round trip may include the time to connect
 		sent := time.Now()
-		if m.Description, err = n.Describe(ctx); err != nil {
+		m.Description, err = n.Describe(ctx)
+		if err != nil {
 			return m, err
 		}
 		m.trip = time.Since(sent)
 		m.ahead = m.Now.Sub(sent.Add(m.trip / 2))
 	}
+
 	return m, nil
 }
 
@@ -143,7 +167,7 @@ const maxApart = 500 * time.Millisecond
 // diagnoseReplicas checks whether the nodes can confirm leases, and compares their clocks with the primary's.
 func (s *Server) diagnoseReplicas(ctx context.Context, primary measured) (list []store.Finding) {
 	byServer := map[string]Replica{}
-	replica := false
+	anyReplica := false
 	for _, n := range s.replicas {
 		m, err := measure(ctx, n)
 		if err == nil {
@@ -153,23 +177,36 @@ func (s *Server) diagnoseReplicas(ctx context.Context, primary measured) (list [
 			list = append(list, servererr.FailedCheck("replica "+n.Address, err))
 			continue
 		}
+
 		f := s.compare(m, primary)
 		f.Check = "replica " + n.Address
 		if other, twice := byServer[m.Name]; twice {
 			f.Found += "; it is the same server as " + other.Address
-			f.Remedy, f.Problem = s.primary.Naming, true
+			f.Remedy = s.primary.Naming
+			f.Problem = true
 		}
+
 		list = append(list, f)
-		if weak := m.Durability; weak.Remedy != "" && m.Name != primary.Name { // a crash could lose what this replica has confirmed
+
+		// A crash could lose what this replica has confirmed.
+		weak := m.Durability
+		if weak.Remedy != "" && m.Name != primary.Name {
 			weak.Check = f.Check
 			list = append(list, weak)
 		}
+
 		byServer[m.Name] = n
-		replica = replica || m.Replica
+		anyReplica = anyReplica || m.Replica
 	}
-	if !replica {
-		list = append(list, store.Finding{Check: "replicas", Found: "no replica that responds is a " + s.primary.Replica, Problem: true, Remedy: s.primary.Naming})
+	if !anyReplica {
+		list = append(list, store.Finding{
+			Check:   "replicas",
+			Found:   "no replica that responds is a " + s.primary.Replica,
+			Problem: true,
+			Remedy:  s.primary.Naming,
+		})
 	}
+
 	return list
 }
 
@@ -178,9 +215,11 @@ func (s *Server) compare(m, primary measured) store.Finding {
 	if !m.Replica {
 		role = "primary"
 	}
+
 	round := func(d time.Duration) time.Duration { return d.Round(100 * time.Microsecond) }
 	apart := (m.ahead - primary.ahead).Abs()
 	unsure := (m.trip + primary.trip) / 2
+
 	f := store.Finding{Found: fmt.Sprintf("%s, %s, responds in %v; its clock is %v from the primary's (± %v)",
 		m.Name, role, round(m.trip), round(apart), round(unsure))}
 	if apart-unsure > maxApart {

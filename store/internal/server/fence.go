@@ -15,7 +15,8 @@ var ErrEnded = fmt.Errorf("%w transaction: it has ended already", store.ErrInval
 
 // NoTransaction returns the error for a value that is not a transaction. expected names the accepted types.
 func NoTransaction(tx any, expected string) error {
-	return fmt.Errorf("%w transaction: %s is expected, this is %T (with gorm, pass tx.Statement.ConnPool)", store.ErrInvalid, expected, tx)
+	return fmt.Errorf("%w transaction: %s is expected, this is %T (with gorm, pass tx.Statement.ConnPool)",
+		store.ErrInvalid, expected, tx)
 }
 
 // Foreign returns the error for a transaction that does not belong to the database product that holds the locks.
@@ -25,7 +26,8 @@ func Foreign(product string, err error) error {
 
 // Elsewhere returns the error for a transaction that does not see the table of leases.
 func (s *Server) Elsewhere() error {
-	return fmt.Errorf("%w transaction: it is on another database than the leases in %s: keep them in the database that the transaction changes",
+	return fmt.Errorf("%w transaction: it is on another database than the leases in %s: "+
+		"keep them in the database that the transaction changes",
 		store.ErrInvalid, s.primary.Table)
 }
 
@@ -37,7 +39,10 @@ func Verdict(ctx context.Context, st store.Inspector, grant store.Lease, ifHeld 
 	// be using all connections.
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if row, err := st.Get(ctx, grant.Name); err == nil && row.Owner == grant.Owner && row.Acquired.Equal(grant.Acquired) {
+
+	row, err := st.Get(ctx, grant.Name)
+	sameGrant := row.Owner == grant.Owner && row.Acquired.Equal(grant.Acquired)
+	if err == nil && sameGrant {
 		return ifHeld
 	}
 	return fmt.Errorf("%w: %q does not belong to %s any more", store.ErrLost, grant.Name, grant.Owner)
@@ -62,6 +67,7 @@ func Within(tx any) Finder {
 	if tx == (*sql.Tx)(nil) {
 		return nil
 	}
+
 	switch tx := tx.(type) {
 	case *sql.DB, *sql.Conn:
 	case querier: // comes first, because a wrapper cannot put its own error into a *sql.Row
@@ -71,6 +77,7 @@ func Within(tx any) Finder {
 				return false, err
 			}
 			defer rows.Close()
+
 			if !rows.Next() {
 				return false, cmp.Or(rows.Err(), sql.ErrNoRows)
 			}
@@ -85,5 +92,6 @@ func Within(tx any) Finder {
 			return value, err
 		}
 	}
+
 	return nil
 }
