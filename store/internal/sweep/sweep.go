@@ -40,21 +40,32 @@ type Sweeper struct {
 func (s *Sweeper) Start(deleteSome func(context.Context) (more bool)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	now := time.Now()
-	if s.stopped || s.pauses > 0 || s.running || now.Before(s.next) {
+	allowed := !s.stopped && s.pauses <= 0
+	due := !s.running && !now.Before(s.next)
+	if !allowed || !due {
 		return
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
-	s.next, s.running, s.cancel = now.Add(Every), true, cancel
+	s.next = now.Add(Every)
+	s.running = true
+	s.cancel = cancel
+
 	s.wait.Go(func() {
 		defer cancel()
-		for more := true; more && ctx.Err() == nil; {
+
+		more := true
+		for more && ctx.Err() == nil {
 			step, stop := context.WithTimeout(ctx, limits.MaxCall)
 			more = deleteSome(step)
 			stop()
 		}
+
 		s.mu.Lock()
 		defer s.mu.Unlock()
+
 		s.running = false
 	})
 }
