@@ -38,13 +38,22 @@ func (a *awaited) interval() time.Duration {
 // isStillNext reports whether the claim's next-waiter row can still be live.
 func (a *awaited) isStillNext(now time.Time) bool {
 	waited := now.Sub(a.refused)
-	return waited <= store.PlaceTTL || a.slow && waited <= limits.LongestWaiterTTL
+	withinSlowTTL := a.slow && waited <= limits.LongestWaiterTTL
+	return waited <= store.PlaceTTL || withinSlowTTL
 }
 
 // add records that a claim is next in line for a name that has been held for the given time. It reports whether the
 // next read may now be due sooner.
 func (s schedule) add(now time.Time, c store.Claim, held time.Duration) (sooner bool) {
-	a, old := &awaited{owner: c.Owner, granted: now.Add(-held), refused: now, seen: now, slow: limits.PollsSlowly(c.Waited, held)}, s[c.Name]
+	a := &awaited{
+		owner:   c.Owner,
+		granted: now.Add(-held),
+		refused: now,
+		seen:    now,
+		slow:    limits.PollsSlowly(c.Waited, held),
+	}
+
+	old := s[c.Name]
 	s[c.Name] = a
 	return old == nil || a.interval() < old.interval()
 }
@@ -69,6 +78,7 @@ func (s schedule) due(now time.Time) (names []string, next time.Time) {
 		if at := a.seen.Add(a.interval()); at.Before(next) {
 			next = at
 		}
+
 		if now.Sub(a.seen) >= a.interval()/2 {
 			names = append(names, name)
 		}
@@ -76,10 +86,12 @@ func (s schedule) due(now time.Time) (names []string, next time.Time) {
 	if next.After(now) {
 		return nil, next
 	}
+
 	if len(names) > store.MaxSurvey {
 		slices.SortFunc(names, func(a, b string) int { return s[a].seen.Compare(s[b].seen) })
 		names = names[:store.MaxSurvey]
 	}
+
 	for _, name := range names {
 		s[name].seen = now
 	}

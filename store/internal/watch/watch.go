@@ -52,10 +52,12 @@ var errClosed = fmt.Errorf("%w call: the store is closed", store.ErrInvalid)
 // Listen implements [store.Notifier]. When ctx is canceled, Listen returns without waiting for a read in flight.
 func (w *Watch) Listen(ctx context.Context, freed func(name string)) error {
 	l := &listener{reports: make(chan report), gone: make(chan struct{})}
-	if !w.join(l) {
+	joined := w.join(l)
+	if !joined {
 		return errClosed
 	}
 	defer w.leave(l)
+
 	// The empty name makes the process retry all its claims, so the Watch learns from the refusals which names to poll.
 	freed("")
 	for {
@@ -77,23 +79,29 @@ func (w *Watch) Listen(ctx context.Context, freed func(name string)) error {
 func (w *Watch) join(l *listener) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	if w.closed {
 		return false
 	}
 	if w.changed == nil {
 		changed := make(chan struct{}, 1)
-		w.listeners, w.names, w.changed = map[*listener]struct{}{}, schedule{}, changed
+		w.listeners = map[*listener]struct{}{}
+		w.names = schedule{}
+		w.changed = changed
 		w.reader.Go(func() { w.run(changed) })
 	}
+
 	w.listeners[l] = struct{}{}
 	return true
 }
 
 func (w *Watch) leave(l *listener) {
 	close(l.gone)
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if delete(w.listeners, l); len(w.listeners) == 0 {
+	delete(w.listeners, l)
+	if len(w.listeners) == 0 {
 		clear(w.names)
 		w.wake()
 	}
@@ -115,9 +123,13 @@ func (w *Watch) Observe(c store.Claim, err error) {
 	case refused && held.Next && c.Line == "":
 		w.mu.Lock()
 		defer w.mu.Unlock()
+
 		if len(w.listeners) > 0 {
-			by := held.Lease
-			if held := by.Expires.Add(-by.Left).Sub(by.Acquired); w.names.add(time.Now(), c, held) {
+			databaseNow := held.Lease.Expires.Add(-held.Lease.Left)
+			heldFor := databaseNow.Sub(held.Lease.Acquired)
+
+			sooner := w.names.add(time.Now(), c, heldFor)
+			if sooner {
 				w.wake()
 			}
 		}
@@ -154,8 +166,11 @@ func (w *Watch) run(changed <-chan struct{}) {
 			w.mu.Unlock()
 			return
 		}
-		now, closed := time.Now(), w.closed
-		due, next := []string(nil), earliest
+
+		now := time.Now()
+		closed := w.closed
+		var due []string
+		next := earliest
 		if !now.Before(earliest) {
 			due, next = w.names.due(now)
 		}
@@ -170,6 +185,7 @@ func (w *Watch) run(changed <-chan struct{}) {
 			earliest = time.Now().Add(2 * time.Since(now))
 			continue
 		}
+
 		select {
 		case <-changed:
 		case <-time.After(time.Until(next)):
@@ -182,15 +198,21 @@ func (w *Watch) run(changed <-chan struct{}) {
 func (w *Watch) read(names []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), store.PlaceTTL)
 	defer cancel()
+
 	free, err := w.Free(ctx, names)
-	if unavailable, ok := errors.AsType[*store.UnavailableError](err); ok && unavailable.Busy || err == nil && len(free) == 0 {
+	if unavailable, ok := errors.AsType[*store.UnavailableError](err); ok && unavailable.Busy {
 		return
 	}
+	if err == nil && len(free) == 0 {
+		return
+	}
+
 	w.mu.Lock()
 	for _, name := range free {
 		delete(w.names, name)
 	}
 	w.mu.Unlock()
+
 	w.tell(report{free, err})
 }
 
