@@ -29,17 +29,23 @@ const variantSQL = `CAST(SERVERPROPERTY('Babelfish') AS NVARCHAR(10))`
 
 func variantOf(property string) variant {
 	if property == "1" {
-		return variant{releaseManySQL: releaseManyOnBabelfishSQL, planSQL: planOnBabelfishSQL, equalSQL: equalOnBabelfishSQL, leftJoinSQL: `LEFT JOIN`, compilesAnew: true}
+		return variant{
+			releaseManySQL: releaseManyOnBabelfishSQL,
+			planSQL:        planOnBabelfishSQL,
+			equalSQL:       equalOnBabelfishSQL,
+			leftJoinSQL:    `LEFT JOIN`,
+			compilesAnew:   true,
+		}
 	}
 	return variant{releaseManySQL: releaseManySQL, equalSQL: `= {name}`, leftJoinSQL: `LEFT LOOP JOIN`, decodesJSON: true}
 }
 
 // byKey completes a batched statement so that this server looks each row up by its primary key. The statement joins a
 // row to its claim c with a placeholder, as in LeaseName {= c.n}.
-func (d variant) byKey(sql string) string {
-	equal := func(name string) string { return strings.ReplaceAll(d.equalSQL, "{name}", name) }
-	return d.planSQL + strings.NewReplacer(
-		"{left join}", d.leftJoinSQL,
+func (v variant) byKey(sql string) string {
+	equal := func(name string) string { return strings.ReplaceAll(v.equalSQL, "{name}", name) }
+	return v.planSQL + strings.NewReplacer(
+		"{left join}", v.leftJoinSQL,
 		"{= c.n}", equal("c.n COLLATE {collation}"),
 		"{= c.p}", equal("c.p COLLATE {collation}"),
 		"{= c.Name}", equal("c.Name"), // a table variable has that collation already
@@ -66,9 +72,9 @@ func (s *Store) ReconnectIsExpensive(ctx context.Context) bool {
 // Server.
 const anyError = 33557097
 
-// ofPostgres translates such errors into SQL Server's numbers by their text, which is all that distinguishes them. Any
-// other one is treated as an outage.
-var ofPostgres = []struct {
+// postgresErrors translates such errors into SQL Server's numbers by their text, which is all that distinguishes them.
+// Any other one is treated as an outage.
+var postgresErrors = []struct {
 	text   string
 	number int32
 }{
@@ -86,7 +92,7 @@ func number(e mssqldb.Error) int32 {
 	if e.Number != anyError {
 		return e.Number
 	}
-	for _, known := range ofPostgres {
+	for _, known := range postgresErrors {
 		if strings.Contains(e.Message, known.text) {
 			return known.number
 		}
@@ -153,15 +159,18 @@ WHERE LeaseName {= c.n}
 func warmParser(ctx context.Context, conn *sql.Conn) error {
 	var property sql.NullString
 	err := selectOne(ctx, conn, &property, `SELECT `+variantSQL+` WHERE 1 = @p1;`, 1)
-	d := variantOf(property.String)
-	if err != nil || !d.compilesAnew {
+	v := variantOf(property.String)
+	if err != nil || !v.compilesAnew {
 		return err
 	}
-	anyTable := table{"lease", "Leases"}
-	one, many := newStatements(anyTable), newBatches(anyTable, d, "Latin1_General_100_BIN2")
+
+	anyTable := table{schema: "lease", name: "Leases"}
+	one := newStatements(anyTable)
+	many := newBatches(anyTable, v, "Latin1_General_100_BIN2")
 	for _, t := range []text{one.insert, one.release, one.renew, many.insertMany, many.releaseMany} {
 		// Other errors are ignored, because a server that rejects this batch may still run the real ones.
-		if _, err := conn.ExecContext(ctx, "IF 1 = 0 BEGIN "+t[0]+" END", "", "", 0, "", ""); transport(err) {
+		_, err := conn.ExecContext(ctx, "IF 1 = 0 BEGIN "+t[0]+" END", "", "", 0, "", "")
+		if transport(err) {
 			return err
 		}
 	}
@@ -199,10 +208,13 @@ func (known usages) shorten(ctx context.Context, conn *sql.Conn, batch string, a
 	if u.execute != "" {
 		return u.execute, nil
 	}
+
 	var err error
-	if u.times++; u.times == 2 {
+	u.times++
+	if u.times == 2 {
 		u.execute, err = prepareBatch(ctx, conn, batch, args)
 	}
+
 	known[batch] = u
 	if len(all(err)) > 0 && !transport(err) {
 		return batch, nil // a server that refuses to prepare the batch may still run it
@@ -212,13 +224,16 @@ func (known usages) shorten(ctx context.Context, conn *sql.Conn, batch string, a
 
 // prepareBatch returns a statement that runs the batch with arguments like these.
 func prepareBatch(ctx context.Context, conn *sql.Conn, batch string, args []any) (execute string, _ error) {
-	names, declarations := make([]string, len(args)), make([]string, len(args))
+	names := make([]string, len(args))
+	declarations := make([]string, len(args))
 	for i, arg := range args {
 		names[i] = fmt.Sprint("@p", i+1)
 		declarations[i] = names[i] + " " + sqlType(arg)
 	}
+
 	var handle int
-	if err := selectOne(ctx, conn, &handle, prepareSQL, nvarchar(strings.Join(declarations, ", ")), nvarchar(batch)); err != nil {
+	err := selectOne(ctx, conn, &handle, prepareSQL, nvarchar(strings.Join(declarations, ", ")), nvarchar(batch))
+	if err != nil {
 		return "", err
 	}
 	return fmt.Sprintf("EXEC sp_execute %d, %s;", handle, strings.Join(names, ", ")), nil

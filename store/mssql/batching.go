@@ -10,23 +10,32 @@ import (
 
 // operations holds the calls that can be batched.
 type operations struct {
-	inserts, insertsAfterWait, handoffs *sqlpool.Operation[store.Claim, attempt]
-	nextWaiters, pollTimes              *sqlpool.Operation[lineUpdate, resultRow]
-	releases                            *sqlpool.Operation[store.Claim, deletion]
-	finishes                            *sqlpool.Operation[store.Claim, resultRow]
+	inserts          *sqlpool.Operation[store.Claim, attempt]
+	insertsAfterWait *sqlpool.Operation[store.Claim, attempt]
+	handoffs         *sqlpool.Operation[store.Claim, attempt]
+	nextWaiters      *sqlpool.Operation[lineUpdate, resultRow]
+	pollTimes        *sqlpool.Operation[lineUpdate, resultRow]
+	releases         *sqlpool.Operation[store.Claim, deletion]
+	finishes         *sqlpool.Operation[store.Claim, resultRow]
 }
 
 func newOperations(p *pool, sql *statements) operations {
 	claim := func(c store.Claim) store.Claim { return c }
-	return operations{
-		inserts:          newOperation(p, "acquire", budget.Ordinary, claim, sql.insertOne, insertMany),
-		insertsAfterWait: newOperation(p, "acquire", budget.Ordinary, claim, sql.turnOne, insertMany),
-		handoffs:         newOperation(p, "acquire", budget.Releasing, claim, sql.handoffOne, handoffMany), // an Unlock waits for it
-		nextWaiters:      newOperation(p, "wait in line", budget.Ordinary, lineUpdate.claim, sql.nextOne, setNextWaiterMany),
-		pollTimes:        newOperation(p, "wait in line", budget.Ordinary, lineUpdate.claim, sql.laterOne, schedulePollMany),
-		releases:         newOperation(p, "release", budget.Releasing, claim, sql.releaseOne, releaseMany),
-		finishes:         newOperation(p, "finish", budget.Releasing, claim, sql.finishOne, finishMany),
-	}
+
+	var o operations
+	o.inserts = newOperation(p, "acquire", budget.Ordinary, claim, sql.insertOne, insertMany)
+	o.insertsAfterWait = newOperation(p, "acquire", budget.Ordinary, claim, sql.insertAfterWaitOne, insertMany)
+
+	// A handoff has the priority of a release, because an Unlock waits for it.
+	o.handoffs = newOperation(p, "acquire", budget.Releasing, claim, sql.handoffOne, handoffMany)
+
+	const wait = "wait in line"
+	o.nextWaiters = newOperation(p, wait, budget.Ordinary, lineUpdate.claim, sql.setNextWaiterOne, setNextWaiterMany)
+	o.pollTimes = newOperation(p, wait, budget.Ordinary, lineUpdate.claim, sql.schedulePollOne, schedulePollMany)
+
+	o.releases = newOperation(p, "release", budget.Releasing, claim, sql.releaseOne, releaseMany)
+	o.finishes = newOperation(p, "finish", budget.Releasing, claim, sql.finishOne, finishMany)
+	return o
 }
 
 // newOperation returns an operation for requests of type R. claim returns the strings of a request as a claim. one
@@ -36,15 +45,22 @@ func newOperation[R, A any](p *pool, op string, priority budget.Priority,
 	claim func(R) store.Claim, one func(R) sqlpool.Exchange[A], many func(*batches, []R) sqlpool.Exchange[A],
 ) *sqlpool.Operation[R, A] {
 	return sqlpool.NewOperation(p.Pool, sqlpool.Statements[R, A]{
-		Op: op, Priority: priority, One: one,
-		Name: func(r R) string { return claim(r).Name },
-		Many: func(requests []R) sqlpool.Exchange[A] { return many(p.batches.Load(), requests) },
+		Op:       op,
+		Priority: priority,
+		One:      one,
+		Name:     func(r R) string { return claim(r).Name },
+		Many:     func(requests []R) sqlpool.Exchange[A] { return many(p.batches.Load(), requests) },
 		Prepare: func(ctx context.Context) error {
 			_, err := p.texts(ctx, priority)
 			return err
 		},
 		// A lone caller is sent on its own while the collation is unknown, so that the first lock of a program does
 		// not wait for the round trip that reads it.
-		Apart: func(r R, lone bool) bool { return lone && p.batches.Load() == nil || !p.fitsJSON(claim(r)) },
+		Apart: func(r R, lone bool) bool {
+			if lone && p.batches.Load() == nil {
+				return true
+			}
+			return !p.fitsJSON(claim(r))
+		},
 	})
 }

@@ -54,7 +54,10 @@ type Config struct {
 }
 
 // table is a validated schema name and table name.
-type table struct{ schema, name string }
+type table struct {
+	schema string
+	name   string
+}
 
 func (c Config) table() (table, error) {
 	t := table{schema: cmp.Or(strings.Clone(c.Schema), "lease"), name: cmp.Or(strings.Clone(c.Table), "Leases")}

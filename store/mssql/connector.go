@@ -68,22 +68,26 @@ func (c *connector) Driver() driver.Driver { return c.base.Driver() }
 func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, loginLimit, fmt.Errorf("no login within %v", loginLimit))
 	defer cancel()
+
 	sockets := &sockets{connector: c}
 	c.logins.add(sockets)
 	defer c.logins.remove(sockets)
+
 	// Closing the sockets interrupts whatever the driver is doing.
 	stop := context.AfterFunc(ctx, sockets.close)
 	conn, err := c.login(ctx, sockets)
-	if !stop() && err == nil {
+	interrupted := !stop()
+	if interrupted && err == nil {
 		_ = conn.Close() // the login succeeded at the very moment of the timeout
 		err = context.Cause(ctx)
 	}
 	if err == nil {
 		if own, ok := conn.(*mssqldb.Conn); ok {
-			conn = &connection{own, sockets, usages{}}
+			conn = &connection{Conn: own, sockets: sockets, prepared: usages{}}
 		}
 		return conn, nil
 	}
+
 	sockets.close() // the driver may have left some open
 	switch {
 	case ctx.Err() != nil:
@@ -138,11 +142,12 @@ func (r *registry[T]) all() []T {
 // open creates a pool for a connection string.
 func (a *address) open(t table, cfg sqlpool.Config) *pool {
 	var worked atomic.Bool // a login has succeeded, so the string needs no hints
-	return newPool(newConnector(mssqldb.NewConnectorConfig(a.config), func(ctx context.Context, s *sockets) (driver.Conn, error) {
+	login := func(ctx context.Context, s *sockets) (driver.Conn, error) {
 		c, err := a.connector(ctx)
 		if err != nil {
 			return nil, err
 		}
+
 		c.Dialer = s
 
 		conn, err := c.Connect(ctx)
@@ -152,7 +157,10 @@ func (a *address) open(t table, cfg sqlpool.Config) *pool {
 			err = a.explain(err)
 		}
 		return conn, err
-	}).limitBy(a.config), t, cfg)
+	}
+
+	own := newConnector(mssqldb.NewConnectorConfig(a.config), login).limitBy(a.config)
+	return newPool(own, t, cfg)
 }
 
 // connect wraps a connector that the application has provided.
@@ -163,13 +171,15 @@ func connect(base *mssqldb.Connector) *connector {
 		c := *base
 		c.Dialer = s
 		if host, ok := base.Dialer.(mssqldb.HostDialer); ok {
-			c.Dialer = &hostSockets{s, host}
+			c.Dialer = &hostSockets{sockets: s, host: host}
 		}
 		return c.Connect(ctx)
 	})
+
 	// A custom dialer may have to set up a tunnel, so only the driver's "dial timeout" limits it.
 	if base.Dialer != nil {
-		own.dialer, own.dialLimit = base.Dialer, loginLimit
+		own.dialer = base.Dialer
+		own.dialLimit = loginLimit
 	}
 	return own
 }

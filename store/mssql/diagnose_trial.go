@@ -2,7 +2,6 @@ package mssql
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,12 +14,13 @@ import (
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 
-// tryLocks sends every statement of the store. Besides the steps that all stores share, it has one for each statement that
-// they do not reach, or whose errors the store ignores.
+// tryLocks sends every statement of the store. Besides the steps that all stores share, it has one for each statement
+// that they do not reach, or whose errors the store ignores.
 func (s *Store) tryLocks(ctx context.Context, began time.Time) []store.Finding {
 	if _, err := s.pool.texts(ctx, budget.Ordinary); err != nil {
 		return []store.Finding{servererr.FailedCheck("locks", err)}
 	}
+
 	earlier := s.pool.rejectedHint.Load()
 	return doctor.Target{
 		Store:   s.forTrial(s.operations),
@@ -32,7 +32,11 @@ func (s *Store) tryLocks(ctx context.Context, began time.Time) []store.Finding {
 			{Check: "next waiter", Proves: "its row is written and updated", Batches: true, Try: tryNextWaiter},
 			{Check: "polling", Proves: "a waiter sees which names are free, singly and in batches", Try: s.tryPolling},
 			{Check: "confirmation", Proves: "the read for replicas finds a lock on this server", Try: s.tryConfirmation},
-			{Check: "whole table", Proves: "the server accepts the statements that list all locks and delete expired rows", Try: s.tryScans},
+			{
+				Check:  "whole table",
+				Proves: "the server accepts the statements that list all locks and delete expired rows",
+				Try:    s.tryScans,
+			},
 		},
 	}.Run(ctx)
 }
@@ -48,16 +52,17 @@ func (s *Store) inTx(ctx context.Context, f func(tx any) error) error {
 
 // diagnoseHints reports whether the server has rejected a hint since the rejection earlier, which may be nil.
 func (s *Store) diagnoseHints(earlier *error) store.Finding {
-	hints := store.Finding{Check: "hints", Found: "the server has rejected none"}
+	f := store.Finding{Check: "hints", Found: "the server has rejected none"}
 	if err := s.pool.rejectedHint.Load(); err != earlier {
-		hints.Found = fmt.Sprintf("a fallback replaced a statement whose hints the server has rejected: %v", *err)
-		hints.Remedy = "locks stay safe, but need more round trips under load; please report this error with the server's version"
+		f.Found = fmt.Sprintf("a fallback replaced a statement whose hints the server has rejected: %v", *err)
+		f.Remedy = "locks stay safe, but need more round trips under load; " +
+			"please report this error with the server's version"
 	}
-	return hints
+	return f
 }
 
-// forTrial returns a store on the same connections that does not sweep, and has not given up on any hints yet. It starts no
-// goroutines, and must not be closed.
+// forTrial returns a store on the same connections that does not sweep, and has not given up on any hints yet. It
+// starts no goroutines, and must not be closed.
 func (s *Store) forTrial(o operations) *Store {
 	t := &Store{pool: s.pool, table: s.table, sql: s.sql, server: s.server, operations: o}
 	t.onlyBatches = true
@@ -66,32 +71,50 @@ func (s *Store) forTrial(o operations) *Store {
 }
 
 func (o operations) alwaysBatched() operations {
-	ofHints := func(err error) bool { return all(err).has(hints) }
 	return operations{
-		inserts: o.inserts.AlwaysBatched(ofHints), insertsAfterWait: o.insertsAfterWait.AlwaysBatched(ofHints), handoffs: o.handoffs.AlwaysBatched(ofHints),
-		nextWaiters: o.nextWaiters.AlwaysBatched(ofHints), pollTimes: o.pollTimes.AlwaysBatched(ofHints),
-		releases: o.releases.AlwaysBatched(ofHints), finishes: o.finishes.AlwaysBatched(ofHints),
+		inserts:          o.inserts.AlwaysBatched(rejectsHints),
+		insertsAfterWait: o.insertsAfterWait.AlwaysBatched(rejectsHints),
+		handoffs:         o.handoffs.AlwaysBatched(rejectsHints),
+		nextWaiters:      o.nextWaiters.AlwaysBatched(rejectsHints),
+		pollTimes:        o.pollTimes.AlwaysBatched(rejectsHints),
+		releases:         o.releases.AlwaysBatched(rejectsHints),
+		finishes:         o.finishes.AlwaysBatched(rejectsHints),
 	}
 }
 
 func tryNextWaiter(ctx context.Context, scratch *doctor.Scratch) error {
-	s, next := scratch.Store.(*Store), scratch.Claim()
+	s := scratch.Store.(*Store)
+	next := scratch.Claim()
 	scratch.MayWrite(next.Place(), next.Owner)
-	row, err := s.nextWaiters.Do(ctx, lineUpdate{nextWaiter: next.Place(), owner: next.Owner, at: time.Now(), lasts: next.TTL})
+	row, err := s.nextWaiters.Do(ctx, lineUpdate{
+		nextWaiter: next.Place(),
+		owner:      next.Owner,
+		at:         time.Now(),
+		lasts:      next.TTL,
+	})
 	if err != nil {
 		return err
 	}
-	later, err := s.pollTimes.Do(ctx, lineUpdate{nextWaiter: next.Place(), owner: scratch.Claim().Owner, at: row.now.Add(time.Second)})
-	if err == nil && (later.lease.Owner != next.Owner || !later.lease.Renewed.After(row.lease.Renewed)) {
+
+	later, err := s.pollTimes.Do(ctx, lineUpdate{
+		nextWaiter: next.Place(),
+		owner:      scratch.Claim().Owner,
+		at:         row.now.Add(time.Second),
+	})
+	if err != nil {
+		return err
+	}
+	if later.lease.Owner != next.Owner || !later.lease.Renewed.After(row.lease.Renewed) {
 		return errors.New("the next-waiter row does not show its owner and the next poll")
 	}
-	return err
+	return nil
 }
 
 func (s *Store) tryPolling(ctx context.Context, scratch *doctor.Scratch) error {
 	if _, err := scratch.Grant(ctx, scratch.Claim()); err != nil {
 		return err
 	}
+
 	free := scratch.Name + "/free"
 	for _, names := range [][]string{{free}, {scratch.Name, free}} {
 		found, err := s.freeNames(ctx, names)
@@ -110,11 +133,19 @@ func (s *Store) tryConfirmation(ctx context.Context, scratch *doctor.Scratch) er
 	if err != nil {
 		return err
 	}
+
 	l, err := s.pool.Look(ctx, []store.Lease{grant, {Name: grant.Name, Owner: scratch.Claim().Owner}}, true)
-	if err == nil && (!l.Expires[0].Equal(grant.Expires) || !l.Expires[1].IsZero()) {
-		return fmt.Errorf("a lock until %v was confirmed until %v for its holder, and until %v for another owner", grant.Expires, l.Expires[0], l.Expires[1])
+	if err != nil {
+		return err
 	}
-	return err
+
+	forHolder := l.Expires[0]
+	forOther := l.Expires[1]
+	if !forHolder.Equal(grant.Expires) || !forOther.IsZero() {
+		return fmt.Errorf("a lock until %v was confirmed until %v for its holder, and until %v for another owner",
+			grant.Expires, forHolder, forOther)
+	}
+	return nil
 }
 
 // tryScans sends the statements that are not limited to given names. The sweep may delete no row.
@@ -123,6 +154,6 @@ func (s *Store) tryScans(ctx context.Context, _ *doctor.Scratch) error {
 	if _, _, err := s.page(ctx, "", ""); err != nil && !timedOut(err) {
 		return err
 	}
-	return s.pool.seek(ctx, &s.pool.batches.Load().sweep, longestWait, sqlpool.Call{Op: "sweep", Cancel: true, Args: []any{0}},
-		func() {}, func(*sql.Rows) error { return nil })
+	query := sqlpool.Call{Op: "sweep", Cancel: true, Args: []any{0}}
+	return s.pool.seek(ctx, &s.pool.batches.Load().sweep, longestWait, query, keepRows, ignoreRow)
 }

@@ -50,7 +50,8 @@ func (s *Store) Break(ctx context.Context, name, owner string) (store.Lease, err
 }
 
 func (s *Store) get(ctx context.Context, name string) (store.Lease, error) {
-	row, err := s.ask(ctx, sqlpool.Call{Op: "get", Cancel: true, SQL: s.sql.get.within(longestWait), Args: []any{nvarchar(name)}})
+	query := sqlpool.Call{Op: "get", Cancel: true, SQL: s.sql.get.within(longestWait), Args: []any{nvarchar(name)}}
+	row, err := s.queryRow(ctx, query)
 	return row.lease, err
 }
 
@@ -64,14 +65,22 @@ func (s *Store) allRows(ctx context.Context, prefix string) iter.Seq2[store.Leas
 				yield(store.Lease{}, err)
 				return
 			}
-			at, _ := slices.BinarySearchFunc(waiting, row, func(a, b store.Lease) int { return cmp.Compare(a.Name, b.Name) })
+
+			at, _ := slices.BinarySearchFunc(waiting, row, func(a, b store.Lease) int {
+				return cmp.Compare(a.Name, b.Name)
+			})
+
 			waiting = slices.Insert(waiting, at, row)
-			for settled := settledBefore(row.Name); len(waiting) > 0 && waiting[0].Name < settled; waiting = waiting[1:] {
+
+			settled := settledBefore(row.Name)
+			for len(waiting) > 0 && waiting[0].Name < settled {
 				if !yield(waiting[0], nil) {
 					return
 				}
+				waiting = waiting[1:]
 			}
 		}
+
 		for _, row := range waiting {
 			if !yield(row, nil) {
 				return
@@ -92,16 +101,20 @@ func settledBefore(name string) string {
 
 // page is an [inspect.Pager], in the server's order.
 func (s *Store) page(ctx context.Context, prefix, after string) (page []store.Lease, more bool, err error) {
-	statement, args := s.sql.list, []any{nvarchar(after), nvarchar(prefix)}
+	statement := s.sql.list
+	args := []any{nvarchar(after), nvarchar(prefix)}
 	if low, high, ok := around(prefix); ok {
-		statement, args = s.table.text(rangeSQL), []any{nvarchar(cmp.Or(after, low)), nvarchar(high)}
+		statement = s.table.text(rangeSQL)
+		args = []any{nvarchar(cmp.Or(after, low)), nvarchar(high)}
 	}
-	err = s.pool.Query(ctx, sqlpool.Call{Op: "list", Cancel: true, SQL: statement.within(longestWait), Args: args},
+
+	query := sqlpool.Call{Op: "list", Cancel: true, SQL: statement.within(longestWait), Args: args}
+	err = s.pool.Query(ctx, query,
 		func() { page = nil },
 		func(rows *sql.Rows) error {
-			var a resultRow
-			err := a.scan(rows)
-			page = append(page, a.lease)
+			var row resultRow
+			err := row.scan(rows)
+			page = append(page, row.lease)
 			return err
 		})
 	return page, true, err
@@ -112,14 +125,21 @@ func (s *Store) page(ctx context.Context, prefix, after string) (page []store.Le
 // the prefix in its last character whose two neighbors are ordinary characters. For example, the bounds for "job" are
 // "joa\uFFFD" and "joc". If there is no such character, ok is false.
 func around(prefix string) (low, high string, ok bool) {
-	const surrogates, longest = 0xD800, 200 // UTF-16 units of a name
+	const (
+		firstSurrogate = 0xD800
+		longestName    = 200 // in UTF-16 units
+	)
+
 	units := 0
 	for i, r := range prefix {
-		if units += utf16.RuneLen(r); units >= longest {
+		units += utf16.RuneLen(r)
+		if units >= longestName {
 			break
 		}
-		if r-1 > ' ' && r+1 < surrogates {
-			low, high, ok = prefix[:i]+string(r-1)+"\uFFFD", prefix[:i]+string(r+1), true
+		if r-1 > ' ' && r+1 < firstSurrogate {
+			low = prefix[:i] + string(r-1) + "\uFFFD"
+			high = prefix[:i] + string(r+1)
+			ok = true
 		}
 	}
 	return low, high, ok
@@ -129,8 +149,13 @@ func (s *Store) breakRow(ctx context.Context, c store.Claim) (store.Lease, error
 	if store.IsFinished(c.Owner) {
 		return s.reopen(ctx, c)
 	}
-	row, err := s.ask(ctx, sqlpool.Call{Op: "break", Cancel: true, SQL: s.sql.breakLease.within(longestWait),
-		Args: []any{nvarchar(c.Name), nvarchar(c.Owner), nvarchar(store.BrokenOwner(c.Owner))}})
+	query := sqlpool.Call{
+		Op:     "break",
+		Cancel: true,
+		SQL:    s.sql.breakLease.within(longestWait),
+		Args:   []any{nvarchar(c.Name), nvarchar(c.Owner), nvarchar(store.BrokenOwner(c.Owner))},
+	}
+	row, err := s.queryRow(ctx, query)
 	return row.lease, err
 }
 
@@ -140,7 +165,8 @@ func (s *Store) reopen(ctx context.Context, c store.Claim) (store.Lease, error) 
 	if err != nil || row.Name == "" {
 		return row, err
 	}
-	if d, err := s.releases.Do(ctx, c); err != nil || !d.deleted {
+	d, err := s.releases.Do(ctx, c)
+	if err != nil || !d.deleted {
 		return store.Lease{}, err
 	}
 	return row, nil
@@ -194,18 +220,25 @@ func (s *Store) Survey(ctx context.Context, names []string) (store.Survey, error
 	if err := store.ValidateSurvey(names); err != nil || len(names) == 0 {
 		return store.Survey{}, err
 	}
+
 	texts, err := s.pool.texts(ctx, budget.Ordinary)
 	if err != nil {
 		return store.Survey{}, err
 	}
-	var found store.Survey
-	statement, spell := &texts.survey, func(name string) string { return name }
-	if !texts.variant.decodesJSON && slices.ContainsFunc(names, func(name string) bool { return strings.ContainsAny(name, `"\`) }) {
-		statement, spell = &texts.surveyMasked, mask.Replace
+
+	statement := &texts.survey
+	spell := func(name string) string { return name }
+	needsEscape := func(name string) bool { return strings.ContainsAny(name, `"\`) }
+	if !texts.variant.decodesJSON && slices.ContainsFunc(names, needsEscape) {
+		statement = &texts.surveyMasked
+		spell = mask.Replace
 	}
+
+	var found store.Survey
 	args := []any{encodeNames(names, spell), limits.LongestWaiterTTL.Milliseconds()}
-	err = s.pool.seek(ctx, statement, longestWait, sqlpool.Call{Op: "survey", Frequent: true, Args: args},
-		func() {}, // all three result sets are needed, and a SELECT fires no trigger that could add another
+	query := sqlpool.Call{Op: "survey", Frequent: true, Args: args}
+	err = s.pool.seek(ctx, statement, longestWait, query,
+		keepRows, // all three result sets are needed, and a SELECT fires no trigger that could add another
 		func(rows *sql.Rows) error {
 			var row resultRow
 			err := row.scan(rows)
@@ -233,7 +266,7 @@ func encodeNames(names []string, spell func(string) string) any {
 	}
 	list := make([]entry, len(names))
 	for i, name := range names {
-		list[i] = entry{spell(name), spell(store.Place(name))}
+		list[i] = entry{Name: spell(name), WaiterRow: spell(store.Place(name))}
 	}
 	text, _ := json.Marshal(list) // strings can always be encoded
 	return nvarchar(string(text))
@@ -251,7 +284,8 @@ func (s *Store) Listen(ctx context.Context, freed func(name string)) error {
 
 // freeNames returns the names that have no row.
 func (s *Store) freeNames(ctx context.Context, names []string) (free []string, _ error) {
-	among := func(names ...string) func(*sql.Rows) error {
+	// The server returns indexes into the names that it was asked about.
+	collectFrom := func(names ...string) func(*sql.Rows) error {
 		return func(rows *sql.Rows) error {
 			var i int
 			if err := rows.Scan(&i); err != nil {
@@ -264,24 +298,35 @@ func (s *Store) freeNames(ctx context.Context, names []string) (free []string, _
 			return nil
 		}
 	}
+
 	texts, err := s.pool.texts(ctx, budget.Ordinary)
 	if err != nil {
 		return nil, err
 	}
+
 	var many []string
 	for _, name := range names {
 		if len(names) > 1 && s.pool.fitsJSON(store.Claim{Name: name}) {
 			many = append(many, name)
 			continue
 		}
-		one := sqlpool.Call{Op: "watch", Frequent: true, SQL: s.sql.free.within(sqlpool.BatchWait), Args: []any{nvarchar(name)}}
-		if err := s.pool.Query(ctx, one, func() {}, among(name)); err != nil {
+
+		one := sqlpool.Call{
+			Op:       "watch",
+			Frequent: true,
+			SQL:      s.sql.free.within(sqlpool.BatchWait),
+			Args:     []any{nvarchar(name)},
+		}
+
+		if err := s.pool.Query(ctx, one, keepRows, collectFrom(name)); err != nil {
 			return nil, err
 		}
 	}
+
 	if len(many) > 0 {
 		args := []any{encode(len(many), func(i int) jsonClaim { return jsonClaim{Name: many[i]} })}
-		err = s.pool.seek(ctx, &texts.freeMany, sqlpool.BatchWait, sqlpool.Call{Op: "watch", Frequent: true, Args: args}, func() {}, among(many...))
+		query := sqlpool.Call{Op: "watch", Frequent: true, Args: args}
+		err = s.pool.seek(ctx, &texts.freeMany, sqlpool.BatchWait, query, keepRows, collectFrom(many...))
 	}
 	return free, err
 }

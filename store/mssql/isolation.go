@@ -13,20 +13,29 @@ WHERE session_id = @@SPID`
 
 // isolationLevels has the meanings of the result of isolationSQL.
 var isolationLevels = map[int]sql.IsolationLevel{
-	1: sql.LevelReadUncommitted, 2: sql.LevelReadCommitted, 3: sql.LevelRepeatableRead, 4: sql.LevelSerializable, 5: sql.LevelSnapshot,
+	1: sql.LevelReadUncommitted,
+	2: sql.LevelReadCommitted,
+	3: sql.LevelRepeatableRead,
+	4: sql.LevelSerializable,
+	5: sql.LevelSnapshot,
 }
 
-// restoreIsolation implements [dialect.Rules.Restore]. SQL Server keeps the isolation level of a transaction for the rest of
-// the session, even after a reset, so the application's later queries would run at the level of DoTx.
+// restoreIsolation implements [dialect.Rules.Restore]. SQL Server keeps the isolation level of a transaction for the
+// rest of the session, even after a reset, so the application's later queries would run at the level of DoTx.
 func restoreIsolation(ctx context.Context, conn *sql.Conn, level sql.IsolationLevel) (string, error) {
 	if level == sql.LevelDefault {
 		return "", nil
 	}
+
 	var number int
-	// Other errors are left to the fence, which reads the same view, and can explain them.
-	if err := selectOne(ctx, conn, &number, isolationSQL); err != nil && (broken(err) || ctx.Err() != nil) {
-		return "", err
+	err := selectOne(ctx, conn, &number, isolationSQL)
+	if err != nil {
+		// Other errors are left to the fence, which reads the same view, and can explain them.
+		if broken(err) || ctx.Err() != nil {
+			return "", err
+		}
 	}
+
 	before, known := isolationLevels[number]
 	if !known {
 		before = sql.LevelReadCommitted // the level of a new session

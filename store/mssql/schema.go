@@ -1,7 +1,6 @@
 package mssql
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -80,7 +79,10 @@ func derived(before, name, after string) string {
 // Store needs on an existing table. Errors match [store.ErrInvalid].
 func Grants(cfg Config, principal string) (string, error) {
 	t, err := cfg.table()
-	if err = cmp.Or(err, checkIdentifier("principal", principal)); err != nil {
+	if err != nil {
+		return "", err
+	}
+	if err := checkIdentifier("principal", principal); err != nil {
 		return "", err
 	}
 	if principal == "" {
@@ -152,8 +154,13 @@ func (s *Store) Grant(ctx context.Context, principal string) error {
 	if err != nil {
 		return err
 	}
+
 	err = s.run(ctx, "grant", settingsSQL+script)
-	if refusal, ok := errors.AsType[mssqldb.Error](err); ok && (unknown(err) || meaningOf(err).Kind == servererr.Configuration) {
+	refusal, ok := errors.AsType[mssqldb.Error](err)
+	if !ok {
+		return err
+	}
+	if unknown(err) || meaningOf(err).Kind == servererr.Configuration {
 		return s.server.NotGranted(principal, refusal)
 	}
 	return err
@@ -166,8 +173,8 @@ func (s *Store) create(ctx context.Context) error {
 // run executes a script. It adds a dummy parameter, because the driver sends a batch without parameters in a way that
 // can block the connection forever after an error.
 func (s *Store) run(ctx context.Context, op, script string) error {
-	return s.pool.Query(ctx, sqlpool.Call{Op: op, Cancel: true, SQL: script + "SELECT @p1;", Args: []any{1}},
-		func() {}, func(*sql.Rows) error { return nil })
+	query := sqlpool.Call{Op: op, Cancel: true, SQL: script + "SELECT @p1;", Args: []any{1}}
+	return s.pool.Query(ctx, query, keepRows, ignoreRow)
 }
 
 // examineTable reports whether the table exists, and lists what is wrong with it.
@@ -176,6 +183,7 @@ func (s *Store) examineTable(ctx context.Context) (exists bool, wrong []string, 
 	if err != nil || len(columns) == 0 {
 		return false, nil, err
 	}
+
 	wrong = compare(columns)
 	keyed, err := s.hasKey(ctx)
 	if err != nil {
@@ -184,7 +192,8 @@ func (s *Store) examineTable(ctx context.Context) (exists bool, wrong []string, 
 	if !keyed {
 		wrong = append(wrong, "LeaseName alone must be the primary key: without it a name can have two holders")
 	}
-	err = s.look(ctx, triggersSQL, func(rows *sql.Rows) error {
+
+	err = s.queryCatalog(ctx, triggersSQL, func(rows *sql.Rows) error {
 		var name string
 		err := rows.Scan(&name)
 		wrong = append(wrong, fmt.Sprintf("trigger %q replaces a statement (INSTEAD OF)", name))
@@ -193,26 +202,40 @@ func (s *Store) examineTable(ctx context.Context) (exists bool, wrong []string, 
 	return true, wrong, err
 }
 
-// look runs a catalog query whose parameter is the name of the table.
-func (s *Store) look(ctx context.Context, text string, scan func(*sql.Rows) error) error {
-	return s.pool.Query(ctx, sqlpool.Call{Op: "check the table", Cancel: true, SQL: text, Args: []any{nvarchar(s.table.String())}}, func() {}, scan)
+// queryCatalog runs a catalog query whose parameter is the name of the table.
+func (s *Store) queryCatalog(ctx context.Context, text string, scan func(*sql.Rows) error) error {
+	query := sqlpool.Call{Op: "check the table", Cancel: true, SQL: text, Args: []any{nvarchar(s.table.String())}}
+	return s.pool.Query(ctx, query, keepRows, scan)
 }
 
 // column describes a column, as shown in the catalog.
 type column struct {
-	name, typ     string
-	length, scale int
-	nullable      bool
-	fallback      int  // nonzero if the column has a default
-	numbered      bool // the server assigns the value (IDENTITY)
-	computed      bool
-	generated     int // nonzero if the server fills the column for a ledger or for system versioning
+	name      string
+	typ       string
+	length    int
+	scale     int
+	nullable  bool
+	defaultID int  // nonzero if the column has a default
+	identity  bool // the server assigns the value (IDENTITY)
+	computed  bool
+	generated int // nonzero if the server fills the column for a ledger or for system versioning
 }
 
 func (s *Store) readColumns(ctx context.Context) (list []column, err error) {
-	err = s.look(ctx, columnsSQL, func(rows *sql.Rows) error {
+	err = s.queryCatalog(ctx, columnsSQL, func(rows *sql.Rows) error {
 		var c column
-		err := rows.Scan(&c.name, &c.typ, &c.length, &c.scale, &c.nullable, &c.fallback, &c.numbered, &c.computed, &c.generated)
+		err := rows.Scan(
+			&c.name,
+			&c.typ,
+			&c.length,
+			&c.scale,
+			&c.nullable,
+			&c.defaultID,
+			&c.identity,
+			&c.computed,
+			&c.generated,
+		)
+
 		list = append(list, c)
 		return err
 	})
@@ -239,21 +262,25 @@ func compare(columns []column) (wrong []string) {
 			wrong = append(wrong, "column "+want.name+" is missing")
 			continue
 		}
+
 		got := columns[i]
 		switch {
 		case !strings.EqualFold(got.typ, want.typ):
 			wrong = append(wrong, fmt.Sprintf("column %s is of type %s, not %s", want.name, got.typ, want.typ))
 		case want.length > 0 && got.length >= 0 && got.length < want.length: // -1 means MAX
-			wrong = append(wrong, fmt.Sprintf("column %s holds %d characters, not %d", want.name, got.length/2, want.length/2))
+			wrong = append(wrong,
+				fmt.Sprintf("column %s holds %d characters, not %d", want.name, got.length/2, want.length/2))
 		case got.scale < want.scale:
 			wrong = append(wrong, fmt.Sprintf("column %s has %d fractional digits, not 7", want.name, got.scale))
 		case want.nullable && !got.nullable:
 			wrong = append(wrong, "column "+want.name+" must allow NULL")
 		}
 	}
+
 	for _, got := range columns {
 		known := slices.ContainsFunc(wanted, func(want column) bool { return strings.EqualFold(want.name, got.name) })
-		if !known && !got.nullable && got.fallback == 0 && !got.numbered && !got.computed && got.generated == 0 {
+		filledByServer := got.defaultID != 0 || got.identity || got.computed || got.generated != 0
+		if !known && !got.nullable && !filledByServer {
 			wrong = append(wrong, fmt.Sprintf("further column %q must allow NULL or have a default", got.name))
 		}
 	}
@@ -263,7 +290,7 @@ func compare(columns []column) (wrong []string) {
 // hasKey reports whether a unique index has LeaseName as its only column.
 func (s *Store) hasKey(ctx context.Context) (bool, error) {
 	keys := map[int][]string{}
-	err := s.look(ctx, keysSQL, func(rows *sql.Rows) error {
+	err := s.queryCatalog(ctx, keysSQL, func(rows *sql.Rows) error {
 		var index int
 		var name string
 		err := rows.Scan(&index, &name)
@@ -276,22 +303,33 @@ func (s *Store) hasKey(ctx context.Context) (bool, error) {
 
 // settings are the settings of the database.
 type settings struct {
-	level                           int
-	durability, collation, snapshot sql.NullString
-	rowVersions                     bool // READ_COMMITTED_SNAPSHOT
-	babelfish                       bool // the server is PostgreSQL with Babelfish
+	level       int
+	durability  sql.NullString
+	collation   sql.NullString
+	snapshot    sql.NullString
+	rowVersions bool // READ_COMMITTED_SNAPSHOT
+	babelfish   bool // the server is PostgreSQL with Babelfish
 }
 
 func (s *Store) readSettings(ctx context.Context) (set settings, err error) {
-	err = s.look(ctx, databaseSQL, sqlpool.Into(&set.level, &set.durability, &set.collation, &set.rowVersions, &set.snapshot, &set.babelfish))
+	err = s.queryCatalog(ctx, databaseSQL, sqlpool.Into(
+		&set.level,
+		&set.durability,
+		&set.collation,
+		&set.rowVersions,
+		&set.snapshot,
+		&set.babelfish,
+	))
 	return set, err
 }
 
-// oldLevel reports whether the database lacks OPENJSON. Babelfish always has it.
-func (set settings) oldLevel() bool { return set.level < 130 && !set.babelfish }
+// lacksOpenJSON reports whether the database lacks OPENJSON. Babelfish always has it.
+func (set settings) lacksOpenJSON() bool { return set.level < 130 && !set.babelfish }
 
-// forgetful reports whether the database acknowledges commits before they are on disk.
-func (set settings) forgetful() bool { return strings.EqualFold(set.durability.String, "FORCED") }
+// delaysDurability reports whether the database acknowledges commits before they are on disk.
+func (set settings) delaysDurability() bool {
+	return strings.EqualFold(set.durability.String, "FORCED")
+}
 
 // unsafeSettings lists the settings that make leases fail or unsafe.
 func (s *Store) unsafeSettings(ctx context.Context) (wrong []string, err error) {
@@ -299,11 +337,13 @@ func (s *Store) unsafeSettings(ctx context.Context) (wrong []string, err error) 
 	if err != nil {
 		return nil, err
 	}
-	if set.oldLevel() {
-		wrong = append(wrong, fmt.Sprintf("the compatibility level of the database is %d, and OPENJSON needs 130", set.level))
+	if set.lacksOpenJSON() {
+		wrong = append(wrong,
+			fmt.Sprintf("the compatibility level of the database is %d, and OPENJSON needs 130", set.level))
 	}
-	if set.forgetful() {
-		wrong = append(wrong, "the database has DELAYED_DURABILITY = FORCED: a crash or a failover would forget leases that were granted")
+	if set.delaysDurability() {
+		wrong = append(wrong,
+			"the database has DELAYED_DURABILITY = FORCED: a crash or a failover would forget leases that were granted")
 	}
 	return wrong, nil
 }

@@ -14,9 +14,9 @@ func TestFurtherColumns(t *testing.T) {
 		wrong   int
 	}{
 		"obligatory": {column{name: "N", typ: "int"}, 1},
-		"IDENTITY":   {column{name: "N", typ: "int", numbered: true}, 0},
+		"IDENTITY":   {column{name: "N", typ: "int", identity: true}, 0},
 		"computed":   {column{name: "N", typ: "int", computed: true}, 0},
-		"a default":  {column{name: "N", typ: "int", fallback: 7}, 0},
+		"a default":  {column{name: "N", typ: "int", defaultID: 7}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			assert.Len(t, compare(append(slices.Clone(wanted), test.further)), test.wrong)

@@ -51,16 +51,26 @@ func encode(n int, at func(i int) jsonClaim) mssqldb.NVarCharMax {
 func (p *pool) fitsJSON(c store.Claim) bool {
 	decodes := p.variant().decodesJSON
 	fits := func(s, special string) bool {
-		return !strings.ContainsFunc(s, func(r rune) bool { return r == 0 || !decodes && (r < ' ' || strings.ContainsRune(special, r)) })
+		if decodes {
+			return !strings.ContainsRune(s, 0)
+		}
+		return !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || strings.ContainsRune(special, r) })
 	}
+
 	const escaped = `"\`
-	return fits(c.Name, escaped) && fits(c.Owner, escaped) && fits(c.Line, escaped) && fits(c.Predecessor, escaped) &&
+	return fits(c.Name, escaped) &&
+		fits(c.Owner, escaped) &&
+		fits(c.Line, escaped) &&
+		fits(c.Predecessor, escaped) &&
 		fits(c.Metadata, maskedQuote+maskedBackslash)
 }
 
 // Babelfish does not decode escape sequences in JSON. So quotes and backslashes are sent as two control characters,
 // which JSON does not escape and which no name can contain.
-const maskedQuote, maskedBackslash = "\u0091", "\u0092"
+const (
+	maskedQuote     = "\u0091"
+	maskedBackslash = "\u0092"
+)
 
 var mask = strings.NewReplacer(`"`, maskedQuote, `\`, maskedBackslash)
 
@@ -70,16 +80,16 @@ func unmaskSQL(column string, length int) string {
 }
 
 // maskMetadata returns the metadata of a claim as a batched grant sends it to this server.
-func (d variant) maskMetadata(metadata string) string {
-	if d.decodesJSON {
+func (v variant) maskMetadata(metadata string) string {
+	if v.decodesJSON {
 		return metadata
 	}
 	return mask.Replace(metadata)
 }
 
 // unmaskMetadata makes a batched grant undo [variant.maskMetadata].
-func (d variant) unmaskMetadata(sql string) string {
-	if d.decodesJSON {
+func (v variant) unmaskMetadata(sql string) string {
+	if v.decodesJSON {
 		return sql
 	}
 	return strings.ReplaceAll(sql, "c.m", unmaskSQL("c.m", 1024))
@@ -96,16 +106,21 @@ type resultRow struct {
 // scan reads the current row. Any columns after those of the table are stored in more.
 //
 // The client computes the remaining time, because DATEDIFF overflows, and counts boundaries instead of elapsed time.
-func (a *resultRow) scan(rows *sql.Rows, more ...any) error {
-	l := &a.lease
+func (r *resultRow) scan(rows *sql.Rows, more ...any) error {
+	l := &r.lease
 	var metadata sql.NullString
-	into := [12]any{&a.code, &a.now, &l.Name, &l.Owner, &l.Acquired, &l.Renewed, &l.Expires, &metadata}
+
+	// The array has room for more, so that append need not allocate.
+	into := [12]any{&r.code, &r.now, &l.Name, &l.Owner, &l.Acquired, &l.Renewed, &l.Expires, &metadata}
 	if err := rows.Scan(append(into[:8], more...)...); err != nil {
 		return err
 	}
+
 	l.Metadata = metadata.String
-	l.Acquired, l.Renewed, l.Expires = l.Acquired.UTC(), l.Renewed.UTC(), l.Expires.UTC()
-	l.Left = max(0, l.Expires.Sub(a.now))
+	l.Acquired = l.Acquired.UTC()
+	l.Renewed = l.Renewed.UTC()
+	l.Expires = l.Expires.UTC()
+	l.Left = max(0, l.Expires.Sub(r.now))
 	return nil
 }
 
@@ -124,11 +139,17 @@ func version(b []byte) uint64 {
 	return binary.BigEndian.Uint64(eight[:])
 }
 
-// ask sends a call that returns at most one row.
-func (s *Store) ask(ctx context.Context, c sqlpool.Call) (row resultRow, err error) {
+// queryRow sends a call that returns at most one row.
+func (s *Store) queryRow(ctx context.Context, c sqlpool.Call) (row resultRow, err error) {
 	err = s.pool.Query(ctx, c, func() { row = resultRow{} }, func(rows *sql.Rows) error { return row.scan(rows) })
 	return row, err
 }
+
+// keepRows is the callback for the start of a result set, in a query that does not discard the rows of earlier ones.
+func keepRows() {}
+
+// ignoreRow is the callback for the rows of a query whose result does not matter.
+func ignoreRow(*sql.Rows) error { return nil }
 
 // selectOne reads a single value on the given connection or transaction, bypassing the pool.
 func selectOne(ctx context.Context, session transaction, into any, statement string, args ...any) error {
@@ -136,5 +157,5 @@ func selectOne(ctx context.Context, session transaction, into any, statement str
 	if err != nil {
 		return err
 	}
-	return sqlpool.Drain(rows, func() {}, sqlpool.Into(into))
+	return sqlpool.Drain(rows, keepRows, sqlpool.Into(into))
 }
