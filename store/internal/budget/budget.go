@@ -76,7 +76,7 @@ type Turn struct {
 
 	started time.Time
 	why     reason
-	behind  time.Time // when the newest of the overdue calls began, unless why is fits
+	behind  time.Time // the argument for Config.Check, or zero if no call is overdue
 }
 
 // Waited returns how long the call has waited for other calls.
@@ -114,7 +114,7 @@ func (b *Budget) Enter(ctx context.Context, c Call) (*Turn, error) {
 		returnShares(b.sharesOf(c))
 		return nil, Crowded(ctx)
 	}
-	if t.why != fits {
+	if !t.behind.IsZero() {
 		b.config.Check(t.behind)
 	}
 	return t, nil

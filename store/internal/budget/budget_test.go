@@ -259,3 +259,16 @@ func TestReadsAndAcquisitionsTakeTurns(t *testing.T) {
 		}
 	})
 }
+
+func TestRetryOfARenewalGetsAFreshCheck(t *testing.T) {
+	bubble(t, "after a stall", func(t *testing.T, p *pool) {
+		var since time.Time
+		p.config.Check = func(began time.Time) { since = began }
+		renewal := Call{Priority: Renewing}
+		p.hang(1, renewal)
+		time.Sleep(LongStall)
+
+		p.do(t.Context(), statement{Call: renewal})
+		assert.Equal(t, time.Now(), since)
+	})
+}

@@ -13,7 +13,7 @@
 //     that acquisitions behind two dead connections in a row wait until one of those fails.
 //
 // Held locks come first. Renewals are served before releases, and releases before other calls. When all connections hang,
-// renewals may exceed the budget, and so may one call of each other kind: a release, an acquisition and a read.
+// renewals may exceed the budget, and so may one release and one read. If only reads hang, so may one acquisition.
 //
 // Every few seconds the budget shrinks to the connections that were really needed, and the pool closes the others.
 //

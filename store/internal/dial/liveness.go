@@ -139,6 +139,9 @@ func (m *Monitor) beginCheck(began time.Time) (latest time.Time, due bool) {
 	}
 	m.checked = time.Now()
 	m.pings.Add(1)
+	if began.After(m.latest) {
+		m.latest = began
+	}
 	return m.latest, true
 }
 
