@@ -49,6 +49,7 @@ func (p *pool) engine() sqlpool.Engine {
 	return sqlpool.Engine{
 		Meaning: meaningOf, Broken: broken, Unknown: unknown, TimedOut: timedOut, MayBeOneClaim: mayBeOneClaim, Harmless: lostRace,
 		Ready: resetIfNeeded, RoundTrip: roundTrip, Warm: warmParser, Shorten: p.shorten, WaitsForToken: p.own.waitsForToken,
+		Abort: abort,
 		Stale: func(err error) bool { return all(err).has(wrongRole) },
 		Failed: func(err error) {
 			// After the collation has changed, a statement fails either with a collation conflict or because FORCESEEK

@@ -159,6 +159,15 @@ func roundTrip(conn *sql.Conn) time.Duration {
 	return 0
 }
 
+// abort implements [sqlpool.Engine.Abort].
+func abort(conn *sql.Conn) func() {
+	c := connectionOf(conn)
+	if c == nil {
+		return nil
+	}
+	return c.sockets.close
+}
+
 // hostSockets is used for dialers that resolve names themselves.
 type hostSockets struct {
 	*sockets

@@ -59,6 +59,10 @@ type Engine struct {
 	// the server does for a new session, and grows more slowly than it could.
 	RoundTrip func(*sql.Conn) time.Duration
 
+	// Abort returns a function that closes a connection although a statement is running on it. It is for a driver
+	// that waits for the server to acknowledge a cancellation.
+	Abort func(*sql.Conn) func()
+
 	// Warm prepares a new session for its first statements. It is skipped if a call needs the session urgently.
 	Warm func(context.Context, *sql.Conn) error
 

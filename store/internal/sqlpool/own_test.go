@@ -259,3 +259,19 @@ func TestTrim(t *testing.T) {
 		assert.False(t, o.trim(1))
 	})
 }
+
+func TestLoginThatMeetsAStallDoesNotKeepThePoolSmall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var g growth
+		hanging := g.begin()
+		g.end(g.begin(), time.Millisecond, nil)
+		g.end(hanging, time.Minute, errBroken)
+		assert.NoError(t, g.failure, "a newer login has succeeded")
+
+		g.end(g.begin(), 2*time.Second, nil)
+		assert.LessOrEqual(t, time.Until(g.backoffEnd), dial.SlowLogin)
+
+		g.end(g.begin(), 2*time.Second, nil)
+		assert.Greater(t, time.Until(g.backoffEnd), time.Minute, "logins really are expensive")
+	})
+}

@@ -51,6 +51,7 @@ type session struct {
 	// For [ownSessions].
 	used      time.Time // when its last call or its login ended; pings do not count
 	failed    bool      // its last call failed
+	abort     func()    // see [Engine.Abort]; may be nil
 	replaceAt time.Time
 	replaced  bool // a newer session has taken its place, so it is closed as soon as it is idle
 }
