@@ -1,9 +1,13 @@
 package mssql_test
 
 import (
+	"context"
 	"database/sql"
 	"fmt"
+	"net"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -11,7 +15,9 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
+	"github.com/aaravsoft/leasehold/internal/testkit/proxy"
 	"github.com/aaravsoft/leasehold/internal/testkit/situations"
+	"github.com/aaravsoft/leasehold/store/internal/dial"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
 
@@ -26,36 +32,65 @@ func TestSituations(t *testing.T) {
 }
 
 func TestFleet(t *testing.T) {
-	for name, open := range map[string]func(*testing.T, *mssqlsim.Server) *mssql.Store{
-		"own pools": func(t *testing.T, sim *mssqlsim.Server) *mssql.Store { return open(t, sim) },
-		"the application's pools": func(t *testing.T, sim *mssqlsim.Server) *mssql.Store {
-			db := database(t, sim)
-			db.SetMaxIdleConns(1) // the application decides what its pool keeps
-			st, err := mssql.New(db, mssql.Config{})
+	bubble(t, "own pools", func(t *testing.T) { newFleet(t, 1).Test(t, situations.Pool{}) })
+	bubble(t, "the application's pools", func(t *testing.T) { newFleet(t, 1).Test(t, situations.Pool{Borrowed: true}) })
+}
+
+func TestRecovery(t *testing.T) {
+	for _, cell := range situations.Table() {
+		t.Run(cell.String(), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) { newFleet(t, 16).Recover(t, cell) })
+		})
+	}
+}
+
+// newFleet starts a server. maxIdle is how many connections each pool of the application keeps.
+func newFleet(t *testing.T, maxIdle int) situations.Fleet {
+	sim := server(t)
+	require.NoError(t, ready(t, sim).Close())
+	app := database(t, sim)
+	exec(t, app, "CREATE TABLE dbo.Pay (Id INT NOT NULL PRIMARY KEY); INSERT INTO dbo.Pay (Id) VALUES (1)")
+	bystander := database(t, sim)
+	bystander.SetMaxIdleConns(0)
+
+	direct := sim.Wire.Addr().String()
+	network := proxy.Serve(mssql.Network.Listen(), func() (net.Conn, error) {
+		return mssql.Network.DialContext(context.Background(), "tcp", direct)
+	})
+	t.Cleanup(network.Close)
+	remote := strings.Replace(sim.DSN(), direct, network.Address(), 1)
+
+	open := func(pool situations.Pool) (*mssql.Store, error) {
+		cfg := mssql.Config{MaxConns: pool.MaxConns}
+		if !pool.Borrowed {
+			return mssql.OpenSim(remote, cfg)
+		}
+		db := databaseAt(t, remote)
+		db.SetMaxIdleConns(maxIdle)
+		return mssql.New(db, cfg)
+	}
+	return situations.Fleet{
+		Open: func(pool situations.Pool) situations.Store {
+			st, err := open(pool)
 			require.NoError(t, err)
 			t.Cleanup(func() { require.NoError(t, st.Close()) })
 			return st
 		},
-	} {
-		bubble(t, name, func(t *testing.T) {
-			sim := server(t)
-			require.NoError(t, ready(t, sim).Close())
-			app := database(t, sim)
-			app.SetMaxIdleConns(0)
-			exec(t, app, "CREATE TABLE dbo.Pay (Id INT NOT NULL PRIMARY KEY); INSERT INTO dbo.Pay (Id) VALUES (1)")
-			situations.Fleet{
-				Open:     func() situations.Store { return open(t, sim) },
-				Network:  networkOf(sim),
-				Sessions: func() int { return int(sim.Wire.Stats().Open) },
-				Bystander: func() error {
-					_, err := app.ExecContext(t.Context(), "DELETE FROM dbo.Pay; INSERT INTO dbo.Pay (Id) VALUES (1)")
-					return err
-				},
-				StallCommits: func() func() { return sim.Node.Gate(engine.BeforeCommit, engine.Match{}).Open },
-				Restart:      func() { sim.Disconnect(tds.RST) },
-				FakeTime:     true,
-			}.Test(t)
-		})
+		Proxy:     network,
+		DB:        app,
+		KeepAlive: dial.DeadAfter,
+		Sessions: func() int {
+			synctest.Wait() // so that both counts are of the same moment
+			return int(sim.Wire.Stats().Open) - app.Stats().OpenConnections
+		},
+		Bystander: func() error {
+			_, err := bystander.ExecContext(t.Context(), "DELETE FROM dbo.Pay; INSERT INTO dbo.Pay (Id) VALUES (1)")
+			return err
+		},
+		StallCommits: func() func() { return sim.Node.Gate(engine.BeforeCommit, engine.Match{}).Open },
+		Restart:      func() { sim.Disconnect(tds.RST) },
+		FakeTime:     true,
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/internal/testkit/situations"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/dial"
 	"github.com/aaravsoft/leasehold/store/mysql"
 )
 
@@ -48,20 +49,41 @@ func TestSituations(t *testing.T) {
 func TestFleet(t *testing.T) {
 	pace.Once(t)
 	t.Parallel()
+	newFleet(t).Test(t, situations.Pool{})
+}
+
+func TestRecovery(t *testing.T) {
+	pace.Once(t)
+	t.Parallel()
+	for _, cell := range situations.Selection() {
+		if cell.Pool.Borrowed {
+			continue // this store always has its own pool
+		}
+		t.Run(cell.String(), func(t *testing.T) {
+			t.Parallel()
+			newFleet(t).Recover(t, cell)
+		})
+	}
+}
+
+func newFleet(t *testing.T) situations.Fleet {
 	server := mysqltest.Start(t, "--max-connections=151")
 	h := homeOn(t, server)
 	user, address := h.user("")
 	h.ask("CREATE TABLE pay (id INT); CREATE USER app; GRANT INSERT ON pay TO app")
 	app, err := sql.Open("mysql", fmt.Sprintf("app@tcp(%s)/%s", server.Address(), h.ask("SELECT DATABASE()")))
 	require.NoError(t, err)
-	defer app.Close()
+	t.Cleanup(func() { require.NoError(t, app.Close()) })
 	app.SetMaxIdleConns(0)
-	remote, network := situations.Proxy(t, server.Address())
-	situations.Fleet{
-		Open: func() situations.Store {
-			return h.openAt(strings.Replace(address, server.Address(), remote, 1), mysql.Config{})
+	network := situations.StartProxy(t, server.Address())
+	remote := strings.Replace(address, server.Address(), network.Address(), 1)
+	return situations.Fleet{
+		Open: func(pool situations.Pool) situations.Store {
+			return h.openAt(remote, mysql.Config{MaxConns: pool.MaxConns})
 		},
-		Network: network,
+		Proxy:     network,
+		DB:        h.db(),
+		KeepAlive: dial.DeadAfter,
 		Sessions: func() int {
 			return len(strings.Fields(h.ask("SELECT id FROM information_schema.processlist WHERE user = '" + user + "'")))
 		},
@@ -79,7 +101,7 @@ func TestFleet(t *testing.T) {
 			require.NoError(t, server.Stop())
 			require.NoError(t, server.Up())
 		},
-	}.Test(t)
+	}
 }
 
 func (h *home) site() situations.Site {

@@ -1,6 +1,7 @@
 package postgres_test
 
 import (
+	"database/sql"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -8,11 +9,13 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/internal/testkit/situations"
+	"github.com/aaravsoft/leasehold/store/internal/dial"
 	"github.com/aaravsoft/leasehold/store/postgres"
 )
 
@@ -35,17 +38,52 @@ func TestSituations(t *testing.T) {
 func TestFleet(t *testing.T) {
 	pace.Once(t)
 	t.Parallel()
+	newFleet(t).Test(t, situations.Pool{})
+}
+
+func TestRecovery(t *testing.T) {
+	pace.Once(t)
+	t.Parallel()
+	for _, cell := range situations.Selection() {
+		t.Run(cell.String(), func(t *testing.T) {
+			t.Parallel()
+			newFleet(t).Recover(t, cell)
+		})
+	}
+}
+
+func newFleet(t *testing.T) situations.Fleet {
 	server := pgtest.Start(t, "max_connections = 100", "synchronous_commit = on")
 	require.NoError(t, ready(t, server.DSN(), postgres.Config{}).Close())
 	grants, err := postgres.Grants(postgres.Config{}, "app")
 	require.NoError(t, err)
 	exec(t, server.DSN(), "CREATE ROLE app LOGIN; CREATE TABLE pay (id int); GRANT INSERT ON pay TO app;"+grants)
 	app := as(server.DSN(), "app")
-	var network situations.Network
-	remote := change(app, func(u *url.URL) { u.Host, network = situations.Proxy(t, u.Host) })
-	situations.Fleet{
-		Open:    func() situations.Store { return open(t, remote, postgres.Config{}) },
-		Network: network,
+	db, err := sql.Open("pgx", app)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
+
+	network := situations.StartProxy(t, server.Address())
+	remote := change(app, func(u *url.URL) { u.Host = network.Address() })
+	borrow := func() situations.Store {
+		pool, err := pgxpool.New(t.Context(), with(with(remote, "application_name", "leasehold"), "pool_max_conns", "16"))
+		require.NoError(t, err)
+		t.Cleanup(pool.Close)
+		st, err := postgres.New(pool, postgres.Config{})
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, st.Close()) })
+		return st
+	}
+	return situations.Fleet{
+		Open: func(pool situations.Pool) situations.Store {
+			if pool.Borrowed {
+				return borrow()
+			}
+			return open(t, remote, postgres.Config{MaxConns: pool.MaxConns})
+		},
+		Proxy:     network,
+		DB:        db,
+		KeepAlive: dial.DeadAfter,
 		Sessions: func() int {
 			count, err := server.Ask(t.Context(), "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'leasehold'")
 			require.NoError(t, err)
@@ -70,7 +108,7 @@ func TestFleet(t *testing.T) {
 			require.NoError(t, server.Stop())
 			require.NoError(t, server.Up())
 		},
-	}.Test(t)
+	}
 }
 
 // newSite creates a database, because the server counts connections for each database.

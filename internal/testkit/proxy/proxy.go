@@ -13,16 +13,18 @@ import (
 // refuse new ones.
 type Proxy struct {
 	listener net.Listener
-	server   string
+	dial     func() (net.Conn, error) // connects to the server
 	closed   chan struct{}
 	all      sync.WaitGroup
 
 	hits, roundTrips atomic.Int64
+	attempts         atomic.Int64
 	loseResponse     atomic.Bool
 
 	mu      sync.Mutex
 	open    map[net.Conn]bool // true: it was dropped silently
 	refuses bool
+	frozen  bool             // new connections are dropped silently
 	held    chan struct{}    // nil: data passes; closed when it passes again
 	delay   [2]time.Duration // for each direction
 }
@@ -40,7 +42,12 @@ func New(server string) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{listener: listener, server: server, closed: make(chan struct{}), open: map[net.Conn]bool{}}
+	return Serve(listener, func() (net.Conn, error) { return net.Dial("tcp", server) }), nil
+}
+
+// Serve is like [New] for any network, such as one that works in fake time.
+func Serve(listener net.Listener, dial func() (net.Conn, error)) *Proxy {
+	p := &Proxy{listener: listener, dial: dial, closed: make(chan struct{}), open: map[net.Conn]bool{}}
 	p.all.Go(func() {
 		for {
 			client, err := listener.Accept()
@@ -50,7 +57,7 @@ func New(server string) (*Proxy, error) {
 			p.all.Go(func() { p.serve(client) })
 		}
 	})
-	return p, nil
+	return p
 }
 
 // Address returns the address for clients.
@@ -61,6 +68,9 @@ func (p *Proxy) Hits() int { return int(p.hits.Load()) }
 
 // RoundTrips returns the number of requests that the server has responded to.
 func (p *Proxy) RoundTrips() int { return int(p.roundTrips.Load()) }
+
+// Attempts returns how often clients have tried to connect.
+func (p *Proxy) Attempts() int { return int(p.attempts.Load()) }
 
 // Hold holds back all data, and even the closing of connections, until release is called.
 func (p *Proxy) Hold() (release func()) {
@@ -91,10 +101,27 @@ func (p *Proxy) Cut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for c := range p.open {
-		_ = c.(*net.TCPConn).SetLinger(0)
-		_ = c.Close()
-		p.hits.Add(1)
+		p.reset(c)
 	}
+}
+
+// CutForgotten resets the connections that were dropped silently, as a client's TCP keepalives would.
+func (p *Proxy) CutForgotten() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for c, forgotten := range p.open {
+		if forgotten {
+			p.reset(c)
+		}
+	}
+}
+
+func (p *Proxy) reset(c net.Conn) {
+	if tcp, ok := c.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0)
+	}
+	_ = c.Close()
+	p.hits.Add(1)
 }
 
 // Forget discards all data on the present connections without closing them, as a NAT gateway does after a restart.
@@ -107,6 +134,14 @@ func (p *Proxy) Forget() {
 	}
 }
 
+// Freeze is like Forget, but also drops the connections that are opened until Accept is called.
+func (p *Proxy) Freeze() {
+	p.mu.Lock()
+	p.frozen = true
+	p.mu.Unlock()
+	p.Forget()
+}
+
 func (p *Proxy) hasForgotten(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -115,17 +150,23 @@ func (p *Proxy) hasForgotten(c net.Conn) bool {
 
 // Refuse resets all connections, and refuses new ones until Accept is called.
 func (p *Proxy) Refuse() {
-	p.mu.Lock()
-	p.refuses = true
-	p.mu.Unlock()
+	p.RefuseNew()
 	p.Cut()
 }
 
-// Accept ends the effect of Refuse.
+// RefuseNew is like Refuse, but leaves the present connections alone.
+func (p *Proxy) RefuseNew() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.refuses = true
+}
+
+// Accept makes new connections work again after Refuse, RefuseNew or Freeze.
 func (p *Proxy) Accept() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.refuses = false
+	p.frozen = false
 }
 
 // Close ends all connections, and waits for the proxy's goroutines. Call it once.
@@ -137,11 +178,13 @@ func (p *Proxy) Close() {
 }
 
 func (p *Proxy) serve(client net.Conn) {
+	p.attempts.Add(1)
 	defer p.drop(client)
 	if !p.keep(client) {
+		p.travel(toClient) // fake time would stand still if a client could retry without any delay
 		return
 	}
-	server, err := net.Dial("tcp", p.server)
+	server, err := p.dial()
 	if err != nil {
 		return
 	}
@@ -176,7 +219,7 @@ func (p *Proxy) keep(c net.Conn) bool {
 		p.hits.Add(1)
 		return false
 	}
-	p.open[c] = false
+	p.open[c] = p.frozen
 	return true
 }
 

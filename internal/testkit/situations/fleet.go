@@ -2,6 +2,7 @@ package situations
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -13,15 +14,23 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
+	"github.com/aaravsoft/leasehold/internal/testkit/proxy"
 	"github.com/aaravsoft/leasehold/mutex"
 )
 
 // Fleet is a server with its default connection limit, which many quiet processes share with their application. No other
 // test may use it.
 type Fleet struct {
-	// Open returns the store of another process, which connects through Network. The table exists.
-	Open    func() Store
-	Network Network
+	// Open returns the store of another process, which connects through Proxy. The table exists.
+	Open  func(Pool) Store
+	Proxy *proxy.Proxy
+
+	// DB is the pool for the application's transactions. It does not connect through Proxy.
+	DB *sql.DB
+
+	// KeepAlive is how long the stores' TCP keepalives need to find a dead connection. The proxy responds to
+	// keepalives, so a test has to imitate their effect.
+	KeepAlive time.Duration
 
 	// Sessions returns how many sessions the stores have on the server.
 	Sessions func() int
@@ -39,6 +48,12 @@ type Fleet struct {
 	FakeTime bool
 }
 
+// Pool says where a store gets its connections.
+type Pool struct {
+	MaxConns int  // zero means the default
+	Borrowed bool // the pool belongs to the application
+}
+
 const (
 	longTTL      = 10 * time.Minute
 	stall        = 2 * time.Second
@@ -46,25 +61,25 @@ const (
 )
 
 // Test takes the fleet through a commit stall, a network stall and a restart, and watches it from the application's side.
-func (f Fleet) Test(t *testing.T) {
+func (f Fleet) Test(t *testing.T, pool Pool) {
 	// One lock is renewed during each fault, and outlasts a slow restart.
-	holder, err := mutex.New(f.Open(), mutex.Config{TTL: longTTL, Renew: stall})
+	holder, err := mutex.New(f.Open(pool), mutex.Config{TTL: longTTL, Renew: stall})
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, holder.Close(context.Background())) })
 	r := &fleetRun{Fleet: f, t: t, clients: []*mutex.Client{holder}}
 	for len(r.clients) < pace.Scale(40, 8) {
-		r.clients = append(r.clients, newClient(t, f.Open()))
+		r.clients = append(r.clients, newClient(t, f.Open(pool)))
 	}
 	held, err := holder.Lock(t.Context(), "held")
 	require.NoError(t, err)
 	defer func() { assert.NoError(t, held.Unlock()) }()
 	r.settle("the start")
 	r.disturb("a commit stall", f.StallCommits)
-	r.disturb("a network stall", f.Network.Stall)
+	r.disturb("a network stall", f.Proxy.Hold)
 	r.disturb("a restart", func() func() {
-		accept := f.Network.Refuse()
+		f.Proxy.Refuse()
 		f.Restart()
-		return accept
+		return f.Proxy.Accept
 	})
 }
 

@@ -23,12 +23,19 @@ type Network struct {
 	Forget func() (undo func()) // the present connections go silent, and new ones work
 }
 
-// Proxy starts a Network in front of a real server, and returns the address to connect to.
-func Proxy(t *testing.T, server string) (address string, _ Network) {
+// StartProxy starts a proxy in front of a real server, and closes it when the test ends.
+func StartProxy(t *testing.T, server string) *proxy.Proxy {
 	t.Helper()
 	p, err := proxy.New(server)
 	require.NoError(t, err)
 	t.Cleanup(p.Close)
+	return p
+}
+
+// Proxy starts a Network in front of a real server, and returns the address to connect to.
+func Proxy(t *testing.T, server string) (address string, _ Network) {
+	t.Helper()
+	p := StartProxy(t, server)
 	return p.Address(), Network{
 		Refuse: func() func() {
 			p.Refuse()
