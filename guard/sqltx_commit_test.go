@@ -1,0 +1,72 @@
+package guard
+
+import (
+	"context"
+	"database/sql"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/emptydb"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// newFencedGuard returns a guard whose fence always succeeds.
+func newFencedGuard(ctx context.Context) *Guard {
+	g, _ := New(ctx, Grant{
+		Sent:  Now(),
+		TTL:   time.Hour,
+		Fence: func(context.Context, any) error { return nil },
+	})
+	return g
+}
+
+func writeNothing(context.Context, *sql.Tx) error { return nil }
+
+func TestDoTxLimitsACommitThatIgnoresItsContext(t *testing.T) {
+	for name, test := range map[string]struct {
+		takes time.Duration
+		want  error
+	}{
+		"slow":   {takes: maxCommit - time.Second},
+		"silent": {takes: time.Hour, want: store.ErrUnclear},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, hangUp := context.WithCancel(t.Context())
+				defer hangUp()
+				db := emptydb.Open(t)
+				db.OnCommit = func() error {
+					hangUp()
+					time.Sleep(test.takes)
+					return nil
+				}
+				began := time.Now()
+
+				err := newFencedGuard(ctx).DoTx(db.DB, writeNothing)
+
+				assert.ErrorIs(t, err, test.want)
+				assert.LessOrEqual(t, time.Since(began), maxCommit+maxRollback)
+
+				time.Sleep(test.takes)
+				assert.Zero(t, db.Stats().OpenConnections)
+
+				db.OnCommit = nil
+				assert.NoError(t, newFencedGuard(t.Context()).DoTx(db.DB, writeNothing))
+			})
+		})
+	}
+}
+
+func TestPanicInACommitReachesTheCaller(t *testing.T) {
+	db := emptydb.Open(t)
+	db.OnCommit = func() error { panic("hook") }
+	tx := &sqlTx{db: db.DB, fn: writeNothing}
+	_, err := tx.Begin(t.Context(), sql.LevelDefault)
+	require.NoError(t, err)
+
+	assert.PanicsWithValue(t, "hook", func() { _ = tx.Commit(t.Context()) })
+}
