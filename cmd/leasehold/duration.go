@@ -42,16 +42,16 @@ func parseDays(text string) (time.Duration, error) {
 	}{{"w", 7 * 24}, {"d", 24}}
 
 	// ParseDuration sums repeated units and rejects an overflow, so "2d" is passed to it as 24 times "2h".
-	var hours string
+	var hours strings.Builder
 	for _, unit := range units {
 		number, rest, found := strings.Cut(text, unit.name)
 		if found && strings.Trim(number, "0123456789.") == "" {
-			hours += strings.Repeat(number+"h", unit.hours)
+			hours.WriteString(strings.Repeat(number+"h", unit.hours))
 			text = rest
 		}
 	}
 
-	return time.ParseDuration(hours + strings.Replace(text, "min", "m", 1))
+	return time.ParseDuration(hours.String() + strings.Replace(text, "min", "m", 1))
 }
 
 // String implements [pflag.Value].
