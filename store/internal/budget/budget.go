@@ -40,7 +40,8 @@ const MinOrdinary = 2
 type Config struct {
 	// NotRenewals limits all calls except renewals, and Ordinary limits acquisitions and reads, so that a full pool has
 	// connections left for held locks. Each limit is at least one.
-	NotRenewals, Ordinary int
+	NotRenewals int
+	Ordinary    int
 
 	// Check is called before a call takes another connection because the calls that began until the given time are overdue.
 	// It should keep the pool from handing out a dead connection, because a stall gets only one probe.
@@ -89,11 +90,13 @@ func New(cfg Config) *Budget {
 	for i, size := range []int{reads, cfg.Ordinary, cfg.NotRenewals} {
 		b.shares[i] = semaphore.NewWeighted(int64(max(1, size)))
 	}
+
 	b.admitter = time.AfterFunc(time.Hour, func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.admit()
 	})
+
 	b.reviewer = time.AfterFunc(time.Hour, b.review)
 	b.admitter.Stop()
 	b.reviewer.Stop()
@@ -103,17 +106,22 @@ func New(cfg Config) *Budget {
 // Enter waits until a call may take a connection. It fails only if ctx is canceled. Otherwise the caller must call
 // [Budget.Leave] after it has returned the connection to the pool.
 func (b *Budget) Enter(ctx context.Context, c Call) (*Turn, error) {
-	if !takeShares(ctx, b.sharesOf(c)) {
+	taken := takeShares(ctx, b.sharesOf(c))
+	if !taken {
 		return nil, Crowded(ctx)
 	}
+
 	t := &Turn{Call: c, arrived: time.Now(), longestWait: LongStall}
 	if deadline, ok := ctx.Deadline(); ok {
 		t.longestWait = min(LongStall, deadline.Sub(t.arrived)/2)
 	}
-	if !b.wait(t, ctx.Done()) {
+
+	started := b.wait(t, ctx.Done())
+	if !started {
 		returnShares(b.sharesOf(c))
 		return nil, Crowded(ctx)
 	}
+
 	if !t.behind.IsZero() {
 		b.config.Check(t.behind)
 	}
@@ -128,6 +136,7 @@ func Crowded(ctx context.Context) error {
 // Leave ends a turn. claims is the number of claims that the statement has carried, if any, and err is its error.
 func (b *Budget) Leave(t *Turn, claims int, err error) {
 	defer returnShares(b.sharesOf(t.Call))
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.usage.end(t, claims, err, len(b.waiting), time.Now())
@@ -186,16 +195,19 @@ func Enqueue[W any](queue []W, w W, callOf func(W) Call) []W {
 func (b *Budget) wait(t *Turn, canceled <-chan struct{}) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	b.scheduleReview()
 	t.admitted = make(chan struct{})
 	b.waiting = Enqueue(b.waiting, t, func(t *Turn) Call { return t.Call })
 	b.admit()
 
 	b.mu.Unlock()
+
 	select {
 	case <-t.admitted:
 	case <-canceled:
 	}
+
 	b.mu.Lock()
 
 	b.waiting = slices.DeleteFunc(b.waiting, func(w *Turn) bool { return w == t })
@@ -219,10 +231,12 @@ func (b *Budget) admit() {
 			}
 			return false
 		}
+
 		b.usage.start(t, why, now)
 		close(t.admitted)
 		return true
 	})
+
 	if next.IsZero() {
 		b.admitter.Stop()
 	} else {
@@ -242,16 +256,20 @@ func (b *Budget) scheduleReview() {
 func (b *Budget) review() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if b.closed {
 		return
 	}
+
 	b.reviewing = false
 	keep := b.usage.shrink(time.Now())
 	if keep > 1 || len(b.usage.running) > 0 {
 		b.scheduleReview()
 	}
+
 	b.reviews.Go(func() {
-		if b.config.Trim(keep) {
+		more := b.config.Trim(keep)
+		if more {
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			b.scheduleReview()
@@ -266,6 +284,7 @@ func (b *Budget) KeepSurplus() { b.reviewing = true }
 // Close stops the timers, and admits all calls from now on, so that they get the error of the closed pool.
 func (b *Budget) Close() {
 	defer b.reviews.Wait()
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.closed = true
