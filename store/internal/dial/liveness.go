@@ -72,12 +72,16 @@ func NewMonitor(life context.Context, takeIdle func(since time.Time) (pings []Pi
 // Watch records that a call has begun. The caller must call done when the call has ended.
 func (m *Monitor) Watch() (done func()) {
 	began := time.Now()
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.latest = began
-	timer := time.AfterFunc(max(m.overdue, interval-began.Sub(m.checked)), func() { m.Check(began) })
+	untilNextCheck := interval - began.Sub(m.checked)
+	timer := time.AfterFunc(max(m.overdue, untilNextCheck), func() { m.Check(began) })
 	return func() {
 		timer.Stop()
+
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		// The threshold at most doubles, so a single slow call does not delay the detection by seconds.
@@ -107,17 +111,21 @@ func (m *Monitor) Check(began time.Time) {
 		return
 	}
 	defer m.pings.Done()
+
 	pings, full := m.takeIdle(latest)
 	<-m.taking
 	if len(pings) == 0 {
 		return
 	}
+
 	first, ended := context.WithTimeout(m.life, minOverdue/2)
 	defer ended()
+
 	timeout := limits.Silence
 	if full {
 		timeout = fullPoolTimeout
 	}
+
 	for _, ping := range pings {
 		m.pings.Go(func() {
 			ctx, cancel := context.WithTimeout(m.life, timeout)
@@ -126,6 +134,7 @@ func (m *Monitor) Check(began time.Time) {
 			ended()
 		})
 	}
+
 	<-first.Done()
 }
 
@@ -134,9 +143,11 @@ func (m *Monitor) Check(began time.Time) {
 func (m *Monitor) beginCheck(began time.Time) (latest time.Time, due bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if m.stopped || !m.checked.Before(began) {
 		return time.Time{}, false
 	}
+
 	m.checked = time.Now()
 	m.pings.Add(1)
 	if began.After(m.latest) {

@@ -13,8 +13,9 @@ var wsaPoll = windows.NewLazySystemDLL("ws2_32.dll").NewProc("WSAPoll")
 func socketReadable(socket uintptr) bool {
 	const normalData = 0x100 // POLLRDNORM
 	request := struct {      // WSAPOLLFD
-		socket    uintptr
-		events, _ int16
+		socket uintptr
+		events int16
+		_      int16
 	}{socket: socket, events: normalData}
 	ready, _, _ := wsaPoll.Call(uintptr(unsafe.Pointer(&request)), 1, 0)
 	return int32(ready) > 0
