@@ -14,6 +14,7 @@ func Each(some []int, limit int, f func(i int)) {
 		f(some[0])
 		return
 	}
+
 	var group errgroup.Group
 	group.SetLimit(limit)
 	for _, i := range some {
@@ -22,6 +23,7 @@ func Each(some []int, limit int, f func(i int)) {
 			return nil
 		})
 	}
+
 	_ = group.Wait()
 }
 

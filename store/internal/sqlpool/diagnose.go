@@ -27,9 +27,20 @@ func (o *Operation[R, A]) AlwaysBatched(tolerated func(error) bool) *Operation[R
 	batched := NewOperation(o.pool, o.statements)
 	batched.queue.Send = func(ctx context.Context, take func() []R) ([]reply[R, A], error) {
 		claims := take()
-		e, responses, replies := o.statements.Many(claims), make([]*A, len(claims)), make([]reply[R, A], len(claims))
-		err := o.pool.Query(ctx, Call{Op: o.statements.Op, Priority: o.statements.Priority, Frequent: true, SQL: e.SQL(e.Wait), Args: e.Args},
-			func() { clear(responses) }, func(rows *sql.Rows) error { return e.Scan(rows, responses) })
+		e := o.statements.Many(claims)
+		responses := make([]*A, len(claims))
+		replies := make([]reply[R, A], len(claims))
+
+		call := Call{
+			Op:       o.statements.Op,
+			Priority: o.statements.Priority,
+			Frequent: true,
+			SQL:      e.SQL(e.Wait),
+			Args:     e.Args,
+		}
+
+		begin := func() { clear(responses) }
+		err := o.pool.Query(ctx, call, begin, func(rows *sql.Rows) error { return e.Scan(rows, responses) })
 		switch {
 		case tolerated(err):
 			return replies, nil
@@ -38,6 +49,7 @@ func (o *Operation[R, A]) AlwaysBatched(tolerated func(error) bool) *Operation[R
 		case e.Check != nil:
 			e.Check(responses)
 		}
+
 		for i, response := range responses {
 			replies[i].response = response
 		}

@@ -92,9 +92,13 @@ func (e *Engine) judge(err error, claims int) outcome {
 		return worked
 	case errors.As(err, new(*servererr.HookError)):
 		return panicked
+	}
+
 	// An unknown error of a batched statement may come from one of its claims, so the session is kept. If the session
 	// is to blame after all, the next statement for a single claim fails too and closes it.
-	case e.Broken(err) && (claims <= 1 || !e.Unknown(err)):
+	mayBeOneClaim := claims > 1 && e.Unknown(err)
+	switch {
+	case e.Broken(err) && !mayBeOneClaim:
 		return broken
 	case e.Unusable != nil && e.Unusable(err):
 		return unusable

@@ -18,22 +18,28 @@ func (o *ownSessions) closeIdle() {
 func (o *ownSessions) takeIdle(since time.Time) (pings []dial.Ping, full bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	for _, s := range o.idle {
 		if s.used.After(since) {
 			break // the remaining ones were used even later
 		}
+
 		pings = append(pings, func(ctx context.Context) {
 			err := s.conn.PingContext(ctx)
 			if err != nil {
 				o.discard(s)
 			}
+
 			o.mu.Lock()
 			defer o.mu.Unlock()
-			if o.pinging--; err == nil {
+
+			o.pinging--
+			if err == nil {
 				o.offer(s)
 			}
 		})
 	}
+
 	o.idle = slices.Delete(o.idle, 0, len(pings))
 	o.pinging += len(pings)
 	return pings, o.count >= o.size
@@ -56,8 +62,13 @@ func (o *ownSessions) closeIdleIf(unwanted func(*session) bool) {
 func (o *ownSessions) reap() {
 	now := time.Now()
 	o.closeIdleIf(func(s *session) bool {
-		return now.Sub(s.used) >= o.maxIdle && (o.count > 1 || !o.long.anyLive())
+		if now.Sub(s.used) < o.maxIdle {
+			return false
+		}
+		keptForLease := o.count <= 1 && o.long.anyLive()
+		return !keptForLease
 	})
+
 	if len(o.idle) > 0 {
 		next := o.maxIdle - now.Sub(o.idle[0].used)
 		if next <= 0 { // the session is kept for a lease
@@ -70,10 +81,12 @@ func (o *ownSessions) reap() {
 func (o *ownSessions) trim(keep int) (more bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	wanted := keep
 	if o.renewed.anyLive() {
 		wanted = max(keep, withSpare)
 	}
+
 	o.closeIdleIf(func(*session) bool { return o.count-o.pinging > wanted })
 	return o.count+len(o.growth.logins) > keep
 }

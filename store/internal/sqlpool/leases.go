@@ -41,13 +41,15 @@ func (l leases) anyLive() bool {
 // can last for weeks, but the process that writes them does not come back to them.
 func hasHolder(c store.Claim) bool {
 	kind := handle.KindOf(c.Owner)
-	return (kind == handle.Plain || kind == handle.Borrowed) && !strings.HasPrefix(c.Name, store.Records)
+	attached := kind == handle.Plain || kind == handle.Borrowed
+	return attached && !strings.HasPrefix(c.Name, store.Records)
 }
 
 func (o *ownSessions) held(c store.Claim) {
 	if c.TTL <= o.maxIdle || !hasHolder(c) { // the renewals of a shorter lease keep a session in use
 		return
 	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.long.add(c)
@@ -65,6 +67,7 @@ func (o *ownSessions) renewing(c store.Claim) {
 		return
 	}
 	o.held(c)
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.renewed.add(c)
@@ -73,12 +76,15 @@ func (o *ownSessions) renewing(c store.Claim) {
 func (o *ownSessions) spare(c store.Claim) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	if _, held := o.renewed[c.Owner]; !held {
 		return
 	}
+
 	refused := o.growth.failure != nil && time.Since(o.growth.ended) < retryReplacement
 	backingOff := c.TTL >= shortLease && time.Now().Before(o.growth.backoffEnd)
-	if o.count < min(withSpare, o.size) && len(o.growth.logins) == 0 && !refused && !backingOff {
+	lacksSpare := o.count < min(withSpare, o.size) && len(o.growth.logins) == 0
+	if lacksSpare && !refused && !backingOff {
 		o.open(nil)
 	}
 }

@@ -72,6 +72,7 @@ func (s *session) greet(ctx context.Context, roundTrip time.Duration) (cost time
 		err = s.conn.PingContext(ctx)
 		cost = time.Since(began) - 2*roundTrip
 	}
+
 	if err != nil {
 		s.close()
 	}
@@ -81,14 +82,17 @@ func (s *session) greet(ctx context.Context, roundTrip time.Duration) (cost time
 // ready reports whether the session can take another call.
 func (s *session) ready(ctx context.Context, e *Engine) bool {
 	if e.Ready != nil {
-		return e.Ready(ctx, s.conn, s.failed) == nil
+		err := e.Ready(ctx, s.conn, s.failed)
+		return err == nil
 	}
-	return s.conn.Raw(func(c any) error {
+
+	err := s.conn.Raw(func(c any) error {
 		if resetter, ok := c.(driver.SessionResetter); ok {
 			return resetter.ResetSession(ctx)
 		}
 		return nil
-	}) == nil
+	})
+	return err == nil
 }
 
 // close really closes the connection. [sql.Conn.Close] alone would return it to the pool of database/sql.
