@@ -52,7 +52,7 @@ func reasons(a Advice, m Measured, g Goals) []Reason {
 	return append(all, Reason{
 		Setting: "connections",
 		Value:   strconv.Itoa(a.Connections),
-		Why: fmt.Sprintf("enough for %d locks per second and %d held locks; a store opens only those that it needs",
+		Why: fmt.Sprintf("sized for %d locks per second and %d held locks; a store opens only those that it needs",
 			g.Rate, g.Held),
 		Worst: "while the database stalls, each process can reach its limit",
 	})
