@@ -170,7 +170,7 @@ func warmParser(ctx context.Context, conn *sql.Conn) error {
 	for _, t := range []text{one.insert, one.release, one.renew, many.insertMany, many.releaseMany} {
 		// Other errors are ignored, because a server that rejects this batch may still run the real ones.
 		_, err := conn.ExecContext(ctx, "IF 1 = 0 BEGIN "+t[0]+" END", "", "", 0, "", "")
-		if transport(err) {
+		if isTransportError(err) {
 			return err
 		}
 	}
@@ -216,7 +216,7 @@ func (known usages) shorten(ctx context.Context, conn *sql.Conn, batch string, a
 	}
 
 	known[batch] = u
-	if len(all(err)) > 0 && !transport(err) {
+	if len(errorNumbers(err)) > 0 && !isTransportError(err) {
 		return batch, nil // a server that refuses to prepare the batch may still run it
 	}
 	return cmp.Or(u.execute, batch), err

@@ -92,7 +92,7 @@ func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 	switch {
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("%w: %w", context.Cause(ctx), err)
-	case sockets.sound():
+	case sockets.networkWorked():
 		return nil, &handshakeError{err}
 	}
 	return nil, err

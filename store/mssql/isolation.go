@@ -31,7 +31,7 @@ func restoreIsolation(ctx context.Context, conn *sql.Conn, level sql.IsolationLe
 	err := selectOne(ctx, conn, &number, isolationSQL)
 	if err != nil {
 		// Other errors are left to the fence, which reads the same view, and can explain them.
-		if broken(err) || ctx.Err() != nil {
+		if breaksConnection(err) || ctx.Err() != nil {
 			return "", err
 		}
 	}

@@ -28,7 +28,8 @@ type pool struct {
 // newPool returns a pool with its own connections.
 func newPool(c *connector, t table, cfg sqlpool.Config) *pool {
 	p := &pool{own: c, table: t}
-	cfg.Engine, cfg.Table = p.engine(), t.String()
+	cfg.Engine = p.engine()
+	cfg.Table = t.String()
 	p.Pool = sqlpool.Open(c, cfg)
 	return p
 }
@@ -36,31 +37,44 @@ func newPool(c *connector, t table, cfg sqlpool.Config) *pool {
 // borrow returns a pool that uses the application's connections.
 func borrow(db *sql.DB, t table, cfg sqlpool.Config) *pool {
 	p := &pool{table: t}
-	cfg.Engine, cfg.Table = p.engine(), t.String()
+	cfg.Engine = p.engine()
+	cfg.Table = t.String()
 	p.Pool = sqlpool.Borrow(db, cfg)
 	return p
 }
 
-// wrongRole lists the errors of a session whose node has become a secondary or a mirror, has no role, or has become a primary that
-// refuses read intent.
+// wrongRole lists the errors of a session whose node has become a secondary or a mirror, has no role, or has become a
+// primary that refuses read intent.
 var wrongRole = numbers{954, 976, 978, 979, 982, 983, 3906}
 
 func (p *pool) engine() sqlpool.Engine {
 	return sqlpool.Engine{
-		Meaning: meaningOf, Broken: broken, Unknown: unknown, TimedOut: timedOut, MayBeOneClaim: mayBeOneClaim, Harmless: lostRace,
-		Ready: resetIfNeeded, RoundTrip: roundTrip, Warm: warmParser, Shorten: p.shorten, WaitsForToken: p.own.waitsForToken,
-		Abort: abort,
-		Stale: func(err error) bool { return all(err).has(wrongRole) },
-		Failed: func(err error) {
-			// After the collation has changed, a statement fails either with a collation conflict or because FORCESEEK
-			// finds no plan.
-			if reported := all(err); reported.has(collations) || reported.has(hints) {
-				p.stale.Store(true)
-			}
-			if all(err).has(hints) {
-				p.rejectedHint.Store(&err)
-			}
-		},
+		Meaning:       meaningOf,
+		Broken:        breaksConnection,
+		Unknown:       isUnknownError,
+		TimedOut:      timedOut,
+		MayBeOneClaim: mayBeOneClaim,
+		Harmless:      lostRace,
+		Ready:         resetIfNeeded,
+		RoundTrip:     roundTrip,
+		Warm:          warmParser,
+		Shorten:       p.shorten,
+		WaitsForToken: p.own.waitsForToken,
+		Abort:         abort,
+		Stale:         func(err error) bool { return errorNumbers(err).has(wrongRole) },
+		Failed:        p.noteFailure,
+	}
+}
+
+// noteFailure records what the error of a statement reveals about the server.
+func (p *pool) noteFailure(err error) {
+	// After the collation has changed, a statement fails either with a collation conflict or because FORCESEEK finds no
+	// plan.
+	if errorNumbers(err).has(collationErrors) || rejectsHints(err) {
+		p.stale.Store(true)
+	}
+	if rejectsHints(err) {
+		p.rejectedHint.Store(&err)
 	}
 }
 
@@ -68,7 +82,11 @@ func (p *pool) engine() sqlpool.Engine {
 // time, and a batch that succeeds or loses a race leaves nothing behind.
 func resetIfNeeded(ctx context.Context, conn *sql.Conn, failed bool) error {
 	return conn.Raw(func(raw any) error {
-		if c, ok := raw.(*connection); ok && (failed || c.sockets.ended()) {
+		c, ok := raw.(*connection)
+		if !ok {
+			return nil
+		}
+		if failed || c.sockets.ended() {
 			return c.ResetSession(ctx)
 		}
 		return nil
@@ -81,15 +99,22 @@ func (p *pool) texts(ctx context.Context, priority budget.Priority) (*batches, e
 	if b := p.batches.Load(); b != nil && !p.stale.Load() {
 		return b, nil
 	}
+
 	var collation, property sql.NullString
-	err := p.Query(ctx, sqlpool.Call{Op: "read the collation of the names", Priority: priority, SQL: collationSQL, Args: []any{nvarchar(p.table.String())}},
-		func() {}, sqlpool.Into(&collation, &property))
+	query := sqlpool.Call{
+		Op:       "read the collation of the names",
+		Priority: priority,
+		SQL:      collationSQL,
+		Args:     []any{nvarchar(p.table.String())},
+	}
+	err := p.Query(ctx, query, keepRows, sqlpool.Into(&collation, &property))
 	if err != nil {
 		return nil, err
 	}
 	if err := checkCollation(p.table, collation.String); err != nil {
 		return nil, err
 	}
+
 	b := newBatches(p.table, variantOf(property.String), collation.String)
 	p.batches.Store(b)
 	p.stale.Store(false)
@@ -98,11 +123,15 @@ func (p *pool) texts(ctx context.Context, priority budget.Priority) (*batches, e
 
 // seek is like Query, for a statement that has no fallback for single claims. If the server rejects its hints, seek
 // sends it again without them.
-func (p *pool) seek(ctx context.Context, s *seeking, wait time.Duration, c sqlpool.Call, begin func(), scan func(*sql.Rows) error) error {
+func (p *pool) seek(
+	ctx context.Context, s *seeking, wait time.Duration, c sqlpool.Call, begin func(), scan func(*sql.Rows) error,
+) error {
 	c.SQL = s.hinted.within(wait)
-	if err := p.Query(ctx, c, begin, scan); !all(err).has(hints) {
+	err := p.Query(ctx, c, begin, scan)
+	if !rejectsHints(err) {
 		return err
 	}
+
 	c.SQL = s.plain.within(wait)
 	return p.Query(ctx, c, begin, scan)
 }

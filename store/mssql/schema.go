@@ -160,7 +160,7 @@ func (s *Store) Grant(ctx context.Context, principal string) error {
 	if !ok {
 		return err
 	}
-	if unknown(err) || meaningOf(err).Kind == servererr.Configuration {
+	if isUnknownError(err) || meaningOf(err).Kind == servererr.Configuration {
 		return s.server.NotGranted(principal, refusal)
 	}
 	return err

@@ -34,23 +34,28 @@ func (s *sockets) DialContext(ctx context.Context, network, address string) (net
 	c := s.connector
 	ctx, cancel := context.WithTimeout(ctx, c.dialLimit)
 	defer cancel()
+
 	conn, err := c.dialer.DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
-	one := &socket{Conn: conn, limit: c.readLimit, greeted: func() {}}
+
+	one := &socket{Conn: conn, limit: c.readLimit, unlockHello: func() {}}
 	if s.hello != nil {
 		s.hello.Lock()
-		one.greeted = sync.OnceFunc(s.hello.Unlock)
+		one.unlockHello = sync.OnceFunc(s.hello.Unlock)
 	}
-	one.closed = func() { c.open.remove(one) }
+
+	one.unregister = func() { c.open.remove(one) }
 	c.open.add(one) // this comes last, because the connector may close the socket at once
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		_ = one.Close()
 		return nil, net.ErrClosed
 	}
+
 	s.open = append(s.open, one)
 	return one, nil
 }
@@ -124,8 +129,8 @@ func (s *sockets) used() *socket {
 	return nil
 }
 
-// sound reports whether the server was reached, and no read or write has failed.
-func (s *sockets) sound() bool {
+// networkWorked reports whether the server was reached, and no read or write has failed.
+func (s *sockets) networkWorked() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.open) > 0 && !slices.ContainsFunc(s.open, func(one *socket) bool { return one.failed.Load() })
@@ -185,10 +190,11 @@ type socket struct {
 	firstRead atomic.Int64 // the duration of the first read in nanoseconds, or 0 before it
 	reading   atomic.Bool
 	shut      atomic.Bool // the client has closed it
-	failed    atomic.Bool
-	encrypted atomic.Bool
-	greeted   func()
-	closed    func()
+	failed    atomic.Bool // a read or a write has failed
+	encrypted atomic.Bool // the last write was a TLS record
+
+	unlockHello func() // releases [sockets.hello]; it may be called repeatedly
+	unregister  func() // removes the socket from its connector
 }
 
 // NetConn is for [dial.Readable].
@@ -196,8 +202,8 @@ func (s *socket) NetConn() net.Conn { return s.Conn }
 
 func (s *socket) Close() error {
 	s.shut.Store(true)
-	s.greeted()
-	s.closed()
+	s.unlockHello()
+	s.unregister()
 	return s.Conn.Close()
 }
 
@@ -216,10 +222,12 @@ func (s *socket) extendDeadline() {
 
 func (s *socket) Read(b []byte) (int, error) {
 	s.extendDeadline()
+
 	began := time.Now()
 	s.reading.Store(true)
 	n, err := s.Conn.Read(b)
 	s.reading.Store(false)
+
 	s.firstRead.CompareAndSwap(0, max(1, int64(time.Since(began))))
 	if err != nil {
 		s.failed.Store(true)
@@ -232,7 +240,7 @@ func (s *socket) Read(b []byte) (int, error) {
 const firstTLS = 20
 
 func (s *socket) Write(b []byte) (int, error) {
-	s.greeted()
+	s.unlockHello()
 	s.encrypted.Store(len(b) > 0 && b[0] >= firstTLS)
 	s.extendDeadline()
 	n, err := s.Conn.Write(b)
