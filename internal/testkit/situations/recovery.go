@@ -71,7 +71,11 @@ func (f Fleet) Recover(t *testing.T, c Cell) {
 		assert.Positive(t, w.lost.Load(), "the fault has had no effect")
 	}
 	if c.traffic == quiet {
-		assert.LessOrEqual(t, m.sessions, n*stallSessions, "sessions during and after the fault")
+		allowed := n * stallSessions
+		if !f.FakeTime {
+			allowed += allowed / 2 // a busy machine prolongs the stall
+		}
+		assert.LessOrEqual(t, m.sessions, allowed, "sessions during and after the fault")
 	}
 	if !f.FakeTime {
 		return

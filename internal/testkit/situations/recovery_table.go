@@ -47,7 +47,10 @@ var (
 
 // Table returns the cells for fake time. Unless the tests run at their full size, it has only those of [Selection].
 func Table() []Cell {
-	cells := []Cell{{networkStall, short, near, starter, defaultPool}}
+	cells := []Cell{
+		{networkStall, short, near, starter, defaultPool},
+		{refuse, long, near, hoarder, defaultPool},
+	}
 	outages := []fault{commitStall, networkStall, drop, refuse, freeze, failover, proxiedFailover}
 	for _, pool := range []Pool{defaultPool, smallPool, borrowedPool} {
 		add := func(f fault, length time.Duration) {
@@ -78,7 +81,7 @@ func Selection() []Cell {
 		{commitStall, long, near, quiet, defaultPool},
 		{networkStall, short, far, reader, defaultPool},
 		{failover, short, near, quiet, defaultPool},
-		{refuse, long, near, holder, defaultPool},
+		{refuse, long, near, hoarder, defaultPool},
 		{networkStall, short, near, starter, defaultPool},
 		{drop, short, near, holder, smallPool},
 		{drop, short, far, reader, borrowedPool},

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/store"
 )
 
 // traffic says what the processes of a cell do in addition to the calls that [workload.start] gives to all of them.
@@ -30,6 +31,9 @@ var (
 	quiet  = traffic{name: "quiet", processes: 3, readEvery: 2 * time.Second, holds: 3}
 	reader = traffic{name: "reader", processes: 1, readEvery: time.Second / 40, holds: 3}
 	holder = traffic{name: "holder", processes: 1, readEvery: 2 * time.Second, holds: 200}
+
+	// A hoarder needs two requests for each round of renewals, so one of them waits for the other.
+	hoarder = traffic{name: "hoarder", processes: 1, readEvery: 2 * time.Second, holds: store.MaxBatch + 100}
 
 	// The first renewals of a starter's locks are already overdue when the locks are granted.
 	starter = traffic{name: "starter", processes: 1, readEvery: 2 * time.Second, takes: 200, renew: time.Second}
