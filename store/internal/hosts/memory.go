@@ -35,6 +35,9 @@ func (m *memory) isFamiliar(n Node) bool {
 // beginWaiting starts the waiting period, unless it is running.
 func (m *memory) beginWaiting() { m.waiting = cmp.Or(m.waiting, time.Now()) }
 
+// isWaiting reports whether the waiting period has begun and is not over.
+func (m *memory) isWaiting() bool { return !m.waiting.IsZero() && m.waitLeft() > 0 }
+
 // waitLeft returns the rest of the waiting period.
 func (m *memory) waitLeft() time.Duration {
 	return max(0, limits.WaitingPeriod()-time.Since(cmp.Or(m.waiting, time.Now())))

@@ -95,7 +95,8 @@ func (s *scan) advance(elapsed time.Duration) bool {
 		s.careful = s.foundLatePrimary()
 		retryDue := s.isOverdue() && s.age >= overdueAfter
 		routineDue := l.route != nil && l.scanIsDue()
-		needed := s.careful || l.choice != nil || retryDue || routineDue
+		recheckDue := l.memory.isWaiting() && s.age >= scanEvery
+		needed := s.careful || l.choice != nil || retryDue || routineDue || recheckDue
 		if !needed {
 			return s.idle(pending)
 		}
@@ -115,10 +116,15 @@ func (s *scan) idle(pending bool) bool {
 		return true
 	}
 	s.dropFinished() // these reports would be out of date in a later round
-	if !pending {
-		s.list.scan = nil
+
+	// Even an idle store must notice that its primary is back. Otherwise the waiting period would run out, and the store
+	// would follow a stray primary as soon as the next outage begins.
+	if pending || s.list.memory.isWaiting() {
+		return true
 	}
-	return pending
+
+	s.list.scan = nil
+	return false
 }
 
 func (s *scan) isOverdue() bool { return s.list.route != nil && s.list.route.overdue > 0 }

@@ -137,3 +137,28 @@ func TestFirstWriteDoesNotInheritTheSplitBrainOfAReader(t *testing.T) {
 		c.chooses(1)
 	})
 }
+
+func TestIdleStoreNoticesThatItsPrimaryHasBeenBack(t *testing.T) {
+	own := behavior{node: primary(2, NoQuorum, 0)}
+
+	simulate(t, []behavior{own, {node: standby}}, func(t *testing.T, c *cluster) {
+		c.chooses(0)
+		c.set(1, behavior{node: primary(1, NoQuorum, 0)})
+
+		for range 2 {
+			c.set(0, behavior{err: errRefused})
+			c.refuses("follows it in 5m0s")
+			c.set(0, own)
+			time.Sleep(time.Hour)
+		}
+
+		c.set(0, behavior{err: errRefused})
+		c.refuses("follows it in 5m0s")
+		before := c.count(&c.connections[1], 0)
+		time.Sleep(time.Hour)
+
+		require.False(t, c.Scanning())
+		require.LessOrEqual(t, c.count(&c.connections[1], 0)-before, 5)
+		c.chooses(1)
+	})
+}
