@@ -19,7 +19,8 @@ type Diagnoser interface {
 	//
 	// If ctx has a deadline, those stores stop trying locks after 40% of the time, so that a starting service keeps the
 	// rest. If they have skipped or stopped the trial, the last Finding has the Check "locks", and says that locks are
-	// not proven. They remove their rows even after ctx is canceled, which can delay the return.
+	// not proven. They remove their rows even after ctx is canceled, and wait for that for another 10% of the time, or
+	// for a second if that is longer. If commits hang, the removal continues in the background.
 	Diagnose(ctx context.Context) []Finding
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/doctor"
@@ -149,6 +150,49 @@ func TestTrialWaitsForReplicasAsLongAsAClient(t *testing.T) {
 
 			err = locks.Do(ctx, "job", func(context.Context) error { return nil })
 			assert.Equal(t, err != nil, f.Problem, "%s: %v", name, err)
+		})
+	}
+}
+
+// stuck is a store whose grants hang in their commit. Like the SQL stores, it does not cancel them.
+type stuck struct{ flawed }
+
+func (s stuck) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
+	_, _ = s.Store.Acquire(ctx, c)
+	time.Sleep(limits.Silence)
+	return store.Lease{}, &store.UnavailableError{Unclear: true, Err: errors.New("no response")}
+}
+
+func TestTrialLeavesTimeIfCommitsHang(t *testing.T) {
+	for _, c := range []struct {
+		limit   time.Duration
+		most    time.Duration
+		problem bool
+	}{
+		{2 * time.Second, 1800 * time.Millisecond, false},
+		{5 * time.Second, 3 * time.Second, false},
+		{15 * time.Second, 7500 * time.Millisecond, true},
+		{5 * time.Minute, time.Minute, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), c.limit)
+			defer cancel()
+			began := time.Now()
+			st := stuck{flawed{Store: memory.New()}}
+
+			found := targetOf(st).Run(ctx)
+
+			assert.LessOrEqual(t, time.Since(began), c.most, c.limit)
+			require.Len(t, found, 1)
+			assert.Equal(t, c.problem, found[0].Problem, c.limit)
+			if !c.problem {
+				assert.Contains(t, found[0].Found, "locks are not proven")
+			}
+
+			time.Sleep(limits.Silence)
+			for row, err := range st.List(t.Context(), "") {
+				assert.Fail(t, "a row is left", "%v: %+v, %v", c.limit, row, err)
+			}
 		})
 	}
 }
