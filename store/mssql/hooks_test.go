@@ -59,7 +59,7 @@ func (c tenantConn) PrepareContext(ctx context.Context, query string) (driver.St
 	return c.Conn.PrepareContext(ctx, query)
 }
 
-func TestPanicOfTheDriverCostsOneConnection(t *testing.T) {
+func TestPanicOfTheDriverCostsAtMostTwoConnections(t *testing.T) {
 	t.Parallel()
 	for _, method := range []string{"Connect", "Ping", "ResetSession", "PrepareContext"} {
 		bubble(t, method, func(t *testing.T) {
@@ -83,12 +83,17 @@ func TestPanicOfTheDriverCostsOneConnection(t *testing.T) {
 			require.NoError(t, err)
 			defer locks.Close(t.Context())
 
+			if method == "ResetSession" { // the retry after the first panic gets a new connection, which needs no reset
+				_, err = locks.Lock(request, "first", mutex.WithWait(time.Minute))
+				require.NoError(t, err)
+			}
+
 			for range 5 {
 				_, err := locks.Lock(request, "job", mutex.WithWait(time.Minute))
 				require.ErrorIs(t, err, store.ErrMisconfigured)
 				require.ErrorContains(t, err, "panicked: no tenant")
 			}
-			assert.LessOrEqual(t, db.Stats().InUse, 1)
+			assert.LessOrEqual(t, db.Stats().InUse, 2)
 			assert.NoError(t, db.PingContext(request))
 		})
 	}

@@ -32,8 +32,8 @@
 //   - The Store cannot see the server's warnings. If an operator cancels a commit that is waiting for a synchronous
 //     standby, the grant counts, although a failover can lose it.
 //   - The pool's hooks and tracer get contexts without the caller's values. A panic in PrepareConn or BeforeAcquire
-//     costs the pool a connection for good, so all further calls of the Store fail with [store.ErrMisconfigured]. A
-//     panic in BeforeConnect or AfterConnect ends the process.
+//     costs the pool a connection for good. From the second panic at the latest, all calls of the Store therefore fail
+//     with [store.ErrMisconfigured]. A panic in BeforeConnect or AfterConnect ends the process.
 //
 // PgBouncer works in any pool mode. Waiters then notice a released lock a little later, because notifications need a
 // direct connection. The same is true for RDS Proxy and Neon. RDS Proxy also pins each of the Store's connections to a

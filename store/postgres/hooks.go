@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -17,6 +18,9 @@ func (p *pool) borrow(ctx context.Context) (conn *pgxpool.Conn, err error) {
 		conn, err = p.Pool.Acquire(ctx)
 		return err
 	})
+	if errors.As(err, new(*servererr.HookError)) {
+		p.untriedHook.Store(true)
+	}
 	return conn, err
 }
 
@@ -30,10 +34,13 @@ func (p *pool) AcquireAllIdle(ctx context.Context) (idle []*pgxpool.Conn) {
 		return nil
 	}
 
-	_ = p.hooks.Run(func() error { // the next call reports the error
+	err := p.hooks.Run(func() error {
 		idle = p.Pool.AcquireAllIdle(ctx)
 		return nil
 	})
+	if panicked, ok := errors.AsType[*servererr.HookError](err); ok {
+		p.hooks.Stop(panicked) // it may have cost several connections; the next call reports it
+	}
 	return idle
 }
 

@@ -57,7 +57,7 @@ func onHookedPool(t *testing.T, install func(*pgxpool.Config)) (*postgres.Store,
 	return s, db
 }
 
-func TestPanicOfAHookCostsOneConnection(t *testing.T) {
+func TestPanicOfAHookCostsAtMostTwoConnections(t *testing.T) {
 	t.Parallel()
 	var h hook
 	s, db := onHookedPool(t, func(c *pgxpool.Config) { c.PrepareConn = h.prepareConn })
@@ -67,13 +67,23 @@ func TestPanicOfAHookCostsOneConnection(t *testing.T) {
 	assert.Zero(t, postgres.CheckIdle(s))
 	assert.Zero(t, db.Stat().AcquiredConns(), "the liveness check does not risk the idle connections")
 
+	_, err := s.Get(t.Context(), "job")
+	require.ErrorIs(t, err, store.ErrUnavailable)
+	require.ErrorContains(t, err, "panicked: no tenant")
+
+	h.broken.Store(false)
+	_, err = s.Get(t.Context(), "job")
+	require.ErrorIs(t, err, store.ErrNotFound, "one panic does not outlast its cause")
+
+	h.broken.Store(true)
 	for range 3 {
 		_, err := s.Acquire(t.Context(), claim("job", time.Minute))
 		require.ErrorIs(t, err, store.ErrMisconfigured)
+		require.ErrorContains(t, err, "restart")
 		require.ErrorContains(t, err, "panicked: no tenant")
 	}
 	require.ErrorIs(t, s.Listen(t.Context(), func(string) {}), store.ErrMisconfigured)
-	assert.EqualValues(t, 1, db.Stat().AcquiredConns())
+	assert.EqualValues(t, 2, db.Stat().AcquiredConns())
 
 	h.broken.Store(false)
 	assert.NoError(t, db.Ping(t.Context()))

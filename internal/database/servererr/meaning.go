@@ -91,8 +91,8 @@ func (m Meaning) Classify(ctx context.Context, f Failure) error {
 		return unavailable
 	}
 
-	if errors.As(f.Err, new(*HookError)) {
-		m = meaningOfHook(f)
+	if panicked, ok := errors.AsType[*HookError](f.Err); ok {
+		m = panicked.meaning(f)
 	}
 	unavailable.Busy = m.Kind == Contention
 	unavailable.RetryAfter = m.Pause
