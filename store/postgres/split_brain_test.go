@@ -142,21 +142,65 @@ func TestSwitchoverBesideAnUnrelatedPrimary(t *testing.T) {
 	unrelated := pgtest.Start(t)
 	require.NoError(t, unrelated.Reinstall())
 	ready(t, unrelated.DSN(), postgres.Config{})
+	const withoutTimeline = `CREATE ROLE app LOGIN; GRANT USAGE ON SCHEMA leasehold TO app;
+		GRANT ALL ON leasehold.leases, leasehold.leases_token TO app; REVOKE ALL ON FUNCTION pg_walfile_name FROM PUBLIC`
+	exec(t, unrelated.DSN(), withoutTimeline)
 	require.NoError(t, unrelated.Stop())
 
 	first := pgtest.Start(t)
 	next := first.Standby(t, "next", "") // The store does not see this node, as if its promotion were slow.
-	s := ready(t, withHosts(first.Address(), unrelated.Address()), postgres.Config{})
+	dsn := withHosts(first.Address(), unrelated.Address())
+	s := ready(t, dsn, postgres.Config{})
 	postgres.AwaitScan(s)
+
+	exec(t, first.DSN(), withoutTimeline)
+	restricted := open(t, as(dsn, "app"), postgres.Config{})
+	require.NoError(t, acquire(t, restricted))
+	postgres.AwaitSweep(restricted)
+	postgres.AwaitScan(restricted)
 
 	require.NoError(t, first.Stop())
 	require.NoError(t, next.Promote())
 	require.NoError(t, first.StartAsStandby(t.Context(), next, "first", next.Address()))
 	require.NoError(t, unrelated.Up())
 	refuses(t, s, "this process has been using system .* follows it in")
+	refuses(t, restricted, "this process has been using system .* follows it in")
 
 	require.NoError(t, unrelated.Stop())
 	require.NoError(t, first.Promote())
+	require.NoError(t, acquire(t, s))
+	require.NoError(t, acquire(t, restricted))
+}
+
+func TestFailoverIsUndoneOnceThePromotedNodeHasRejoined(t *testing.T) {
+	pace.Long(t)
+	t.Parallel()
+	old := pgtest.Start(t)
+	ready(t, old.DSN(), postgres.Config{})
+	promoted := old.Standby(t, "promoted", "")
+	require.NoError(t, old.Stop())
+	require.NoError(t, promoted.Promote())
+
+	s := open(t, withHosts(old.Address(), promoted.Address()), postgres.Config{})
+	require.NoError(t, acquire(t, s))
+	postgres.AwaitSweep(s)
+	postgres.AwaitScan(s)
+
+	// A switchover begins. The old primary has as many followers as there are standbys, but not the same ones.
+	unlisted := promoted.Standby(t, "unlisted", "")
+	require.NoError(t, promoted.Stop())
+	require.NoError(t, unlisted.Promote())
+	require.NoError(t, promoted.StartAsStandby(t.Context(), unlisted, "promoted", ""))
+	require.NoError(t, old.Up())
+	old.Standby(t, "reports", "")
+	require.Eventually(t, func() bool {
+		followers, _ := old.Ask(t.Context(), "SELECT count(*)::text FROM pg_stat_replication")
+		return followers == "1"
+	}, time.Minute, 10*time.Millisecond)
+	refuses(t, s, "has already used timeline 2")
+
+	require.NoError(t, unlisted.Stop())
+	require.NoError(t, promoted.Rebuild(t.Context(), old, "promoted", ""))
 	require.NoError(t, acquire(t, s))
 }
 

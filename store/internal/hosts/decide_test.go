@@ -192,11 +192,33 @@ func TestSwitchoverLeadsToNoStrayPrimary(t *testing.T) {
 	demoted.Standby = true
 
 	check(t, map[string]example{
-		"an old primary":             {reconnecting(own, is(demoted), is(primary(1, NoQuorum, 0))), do(postpone, 1)},
-		"one with followers":         {reconnecting(own, is(demoted), is(primary(1, NoQuorum, 2))), do(postpone, 1)},
-		"one of another system":      {reconnecting(own, is(demoted), foreign), do(postpone, 1)},
-		"the host has joined it":     {reconnecting(own, is(inSystem("two", demoted)), foreign), do(use, 1)},
-		"the switchover is complete": {reconnecting(own, is(demoted), is(primary(3, NoQuorum, 0))), do(use, 1)},
+		"an old primary":              {reconnecting(own, is(demoted), is(primary(1, NoQuorum, 0))), do(postpone, 1)},
+		"one with followers":          {reconnecting(own, is(demoted), is(primary(1, NoQuorum, 2))), do(postpone, 1)},
+		"one of another system":       {reconnecting(own, is(demoted), foreign), do(postpone, 1)},
+		"the host has left its group": {reconnecting(own, is(inSystem("", standby)), foreign), do(postpone, 1)},
+		"the host has joined it":      {reconnecting(own, is(inSystem("two", demoted)), foreign), do(use, 1)},
+		"the switchover is complete":  {reconnecting(own, is(demoted), is(primary(3, NoQuorum, 0))), do(use, 1)},
+	})
+}
+
+func TestEarlierTimelineIsFollowedOnceAllHostsHaveRejoined(t *testing.T) {
+	own := primary(2, NoQuorum, 1)
+	old := is(primary(1, NoQuorum, 2))
+	on := func(timeline uint32) report {
+		n := standby
+		n.Standby = true
+		n.Replayed = timeline
+		return is(n)
+	}
+
+	check(t, map[string]example{
+		"all have rejoined":           {reconnecting(own, on(1), old, on(1)), do(use, 1)},
+		"its host was only demoted":   {reconnecting(own, on(2), old, on(1)), do(postpone, 1)},
+		"its host hides its timeline": {reconnecting(own, on(0), old, on(1)), do(postpone, 1)},
+		"another standby is ahead":    {reconnecting(own, on(1), old, on(2)), do(postpone, 1)},
+		"another host is down":        {reconnecting(own, on(1), old, down), do(postpone, 1)},
+		"its host does not follow":    {reconnecting(own, on(1), is(primary(1, NoQuorum, 0))), do(postpone, 1)},
+		"its host may be a proxy":     {reconnecting(own, old, on(1)), do(postpone, 0)},
 	})
 }
 

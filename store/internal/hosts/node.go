@@ -44,7 +44,8 @@ type Node struct {
 	Role   Role
 	Quorum Quorum
 
-	// Standby is true for a PostgreSQL replica that is in recovery, as opposed to one that a setting has made read-only.
+	// Standby is true for a replica that expects a primary of its own system: a PostgreSQL server in recovery, or a
+	// read-only member of a single-primary MySQL group.
 	Standby bool
 
 	// Refusal is the error for a store that tries to use this node. It is nil for a primary, and for a replica if the
@@ -57,6 +58,10 @@ type Node struct {
 
 	// Timeline grows with each promotion of a PostgreSQL standby.
 	Timeline uint32
+
+	// Replayed is the timeline that a PostgreSQL standby has reached. It may lag, but is never less than a timeline on which
+	// the same data has been the primary.
+	Replayed uint32
 
 	// Followers is the number of servers that replicate from this one, if CountsFollowers is true.
 	Followers       int
