@@ -14,8 +14,9 @@ import (
 // no caller waits for another caller's row. A claim that was skipped then waits for its row alone, with a timeout of
 // its own.
 type write struct {
-	skipping, waiting batchText
-	operation         *sqlpool.Operation[entry, attempt]
+	skipping  batchText
+	waiting   batchText
+	operation *sqlpool.Operation[entry, attempt]
 
 	// due reports whether the batch would have chosen a claim if its row had not been locked. If due is nil, no claim
 	// waits.
@@ -25,9 +26,11 @@ type write struct {
 func (s *Store) newWrite(op string, priority budget.Priority, build func(form) string, due func(entry, attempt) bool) *write {
 	w := &write{skipping: s.table.skipping(build), waiting: s.table.batchText(build), due: due}
 	w.operation = sqlpool.NewOperation(s.pool, sqlpool.Statements[entry, attempt]{
-		Op: op, Priority: priority, Name: func(c entry) string { return c.name },
-		One:  func(c entry) sqlpool.Exchange[attempt] { return exchange(w.skipping, c) },
-		Many: func(claims []entry) sqlpool.Exchange[attempt] { return exchange(w.skipping, claims...) },
+		Op:       op,
+		Priority: priority,
+		Name:     func(c entry) string { return c.name },
+		One:      func(c entry) sqlpool.Exchange[attempt] { return exchange(w.skipping, c) },
+		Many:     func(claims []entry) sqlpool.Exchange[attempt] { return exchange(w.skipping, claims...) },
 	})
 	return w
 }
@@ -41,7 +44,8 @@ func (w *write) do(ctx context.Context, c entry) (attempt, error) {
 // resume continues do after the batched statement. If that statement has skipped the claim's row, resume waits for the
 // row.
 func (w *write) resume(ctx context.Context, c entry, a attempt, err error) (attempt, error) {
-	if err == nil && !a.chosen && w.due != nil && w.due(c, a) {
+	skipped := err == nil && !a.chosen && w.due != nil && w.due(c, a)
+	if skipped {
 		return w.operation.AwaitRow(ctx, exchange(w.waiting, c))
 	}
 	return a, err

@@ -127,18 +127,22 @@ func (s *Store) CheckBlocked(ctx context.Context, name string) error {
 
 // findBlock is a [servererr.BlockFinder]. It never writes, because the server may be a replica without read_only.
 func (s *Store) findBlock(ctx context.Context, name string) (*servererr.BlockedError, error) {
-	if _, err := s.pairs(ctx, opBlocked, s.table.fill(awaitTablesSQL)); number(err) == lockTimeout || s.blocksCommits(ctx) {
+	_, err := s.pairs(ctx, opBlocked, s.table.fill(awaitTablesSQL))
+	if number(err) == lockTimeout || s.blocksCommits(ctx) {
 		return s.describeTableLock(ctx, "")
 	}
-	name, err := s.findLockedRow(ctx, name)
+
+	name, err = s.findLockedRow(ctx, name)
 	switch {
 	case number(err) == lockTimeout: // a user who may only read cannot run the probe above
 		return s.describeTableLock(ctx, "")
 	case name == "":
 		return nil, err
 	}
+
 	// Every write locks its row for a moment, so wait for the row to see whether it stays locked.
-	_, err = s.pairs(ctx, opBlocked, fmt.Sprintf("SET @name = %s; SELECT name, 1 FROM %s WHERE name = @name FOR UPDATE", literal(name), s.table))
+	const awaitRowSQL = "SET @name = %s; SELECT name, 1 FROM %s WHERE name = @name FOR UPDATE"
+	_, err = s.pairs(ctx, opBlocked, fmt.Sprintf(awaitRowSQL, literal(name), s.table))
 	if number(err) == lockTimeout {
 		return s.describeRowLock(ctx, name), nil
 	}
@@ -159,9 +163,12 @@ func (s *Store) describeRowLock(ctx context.Context, name string) *servererr.Blo
 	if holders := s.holders(ctx); len(holders) > 0 {
 		only = "AND p.id IN (" + strings.Join(slices.Sorted(maps.Keys(holders)), ", ") + ")"
 	}
+
 	blocked := &servererr.BlockedError{Name: name, Find: "information_schema.innodb_trx", Kill: kill}
 	sessions := s.sessions(ctx, fmt.Sprintf(rowLockersSQL, only))
-	if row, _ := s.findLockedRow(ctx, name); row != "" { // otherwise the blocker may be gone, and the list would blame other sessions
+
+	// If the row is no longer locked, the blocker may be gone, and the list would blame other sessions.
+	if row, _ := s.findLockedRow(ctx, name); row != "" {
 		blocked.Sessions = sessions
 	}
 	return blocked
@@ -174,6 +181,7 @@ func (s *Store) findLockedRow(ctx context.Context, name string) (string, error) 
 	if name == "" {
 		which = "l.name <> @name AND l.expires <= UTC_TIMESTAMP(6)"
 	}
+
 	found, err := s.pairs(ctx, opBlocked, fmt.Sprintf(lockedRowSQL, s.table, which, literal(name)))
 	for name := range found {
 		return name, err
@@ -192,36 +200,54 @@ type tableProbe struct {
 // findTableLock reports a lock on the whole table. It returns nil if the tables are writable, or if this user is not
 // allowed to try.
 func (s *Store) findTableLock(ctx context.Context) *servererr.BlockedError {
-	p, asked := &s.probe, time.Now()
+	p := &s.probe
+	asked := time.Now()
 	select {
 	case p.turn <- struct{}{}:
 		defer func() { <-p.turn }()
 	case <-ctx.Done():
 		return nil
 	}
+
 	if p.ended.After(asked) {
 		return p.blocked
 	}
+
 	var blocked *servererr.BlockedError
-	if _, err := s.pairs(ctx, opBlocked, s.table.fill(tableProbeSQL)); number(err) == lockTimeout {
+	_, err := s.pairs(ctx, opBlocked, s.table.fill(tableProbeSQL))
+	if number(err) == lockTimeout {
 		blocked, _ = s.describeTableLock(ctx, "")
 	}
+
 	if ctx.Err() == nil {
-		p.ended, p.blocked = time.Now(), blocked
+		p.ended = time.Now()
+		p.blocked = blocked
 	}
 	return blocked
 }
 
 // describeTableLock is a [servererr.BlockFinder] for a table that is known to be locked. It waits for no lock.
 func (s *Store) describeTableLock(ctx context.Context, _ string) (*servererr.BlockedError, error) {
-	blocked := &servererr.BlockedError{Advice: dumpAdvice, Kill: kill,
-		Find: "SHOW PROCESSLIST, performance_schema.metadata_locks or MariaDB's plugin metadata_lock_info"}
+	blocked := &servererr.BlockedError{
+		Advice: dumpAdvice,
+		Kill:   kill,
+		Find:   "SHOW PROCESSLIST, performance_schema.metadata_locks or MariaDB's plugin metadata_lock_info",
+	}
+
 	holders := s.holders(ctx)
 	for _, id := range slices.Sorted(maps.Keys(holders)) {
-		if n, _ := strconv.Atoi(id); holders[id] == "1" {
-			shown := append(s.sessions(ctx, fmt.Sprint(sessionsSQL, "WHERE p.id = ", n)), servererr.Session{ID: n})
-			blocked.Sessions = append(blocked.Sessions, shown[0])
+		blocksWrites := holders[id] == "1"
+		if !blocksWrites {
+			continue
 		}
+
+		n, _ := strconv.Atoi(id)
+		session := servererr.Session{ID: n}
+		if visible := s.sessions(ctx, fmt.Sprint(sessionsSQL, "WHERE p.id = ", n)); len(visible) > 0 {
+			session = visible[0]
+		}
+
+		blocked.Sessions = append(blocked.Sessions, session)
 	}
 	return blocked, nil
 }
@@ -233,7 +259,9 @@ func (s *Store) holders(ctx context.Context) variables {
 	if s.hasLockPlugin(ctx) {
 		statement = pluginHoldersSQL
 	}
-	found, _ := s.pairs(ctx, opBlocked, fmt.Sprintf(statement, literal(s.table.schema), literal(s.table.name), literal(s.table.tokens().name)))
+
+	query := fmt.Sprintf(statement, literal(s.table.schema), literal(s.table.name), literal(s.table.tokens().name))
+	found, _ := s.pairs(ctx, opBlocked, query)
 	return found
 }
 

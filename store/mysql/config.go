@@ -39,7 +39,10 @@ type Config struct {
 }
 
 // table is a validated table name. Without a schema it is in the session's database.
-type table struct{ schema, name string }
+type table struct {
+	schema string
+	name   string
+}
 
 const (
 	maxIdentifier = 64 // characters
@@ -48,8 +51,14 @@ const (
 
 // table returns the validated table name. database comes from the connection string, and may be "".
 func (c Config) table(database string) (table, error) {
-	t := table{schema: strings.Clone(cmp.Or(c.Schema, database)), name: strings.Clone(cmp.Or(c.Table, "leasehold_leases"))}
-	return t, errors.Join(checkIdentifier("database", t.schema, maxIdentifier), checkIdentifier("table", t.name, maxIdentifier-len(tokenSuffix)))
+	t := table{
+		schema: strings.Clone(cmp.Or(c.Schema, database)),
+		name:   strings.Clone(cmp.Or(c.Table, "leasehold_leases")),
+	}
+	return t, errors.Join(
+		checkIdentifier("database", t.schema, maxIdentifier),
+		checkIdentifier("table", t.name, maxIdentifier-len(tokenSuffix)),
+	)
 }
 
 func checkIdentifier(what, s string, most int) error {
@@ -66,6 +75,7 @@ func checkIdentifier(what, s string, most int) error {
 	default:
 		return nil
 	}
+
 	return fmt.Errorf("%w name of a %s, %q: it %s", store.ErrInvalid, what, s, problem)
 }
 

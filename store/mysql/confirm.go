@@ -34,12 +34,16 @@ func (n node) Look(ctx context.Context, leases []store.Lease, grants bool) (serv
 	for i, lease := range leases {
 		claims[i].name = lease.Name
 	}
-	q, l := newRequest(claims), server.Look{Expires: make([]time.Time, len(leases))}
-	err := n.Query(ctx, sqlpool.Call{Op: "confirm", Priority: sqlpool.ToConfirm(grants), SQL: q.with(n.look)}, func() {}, func(rows *sql.Rows) error {
+
+	q := newRequest(claims)
+	l := server.Look{Expires: make([]time.Time, len(leases))}
+	query := sqlpool.Call{Op: "confirm", Priority: sqlpool.ToConfirm(grants), SQL: q.with(n.look)}
+	err := n.Query(ctx, query, func() {}, func(rows *sql.Rows) error {
 		var packed sql.RawBytes
 		if err := rows.Scan(&l.Server, &l.Replica, &packed); err != nil {
 			return err
 		}
+
 		attempts, err := q.unpack(packed, time.Time{})
 		for i, r := range attempts {
 			if r.row.Owner == leases[i].Owner {
@@ -64,18 +68,27 @@ const describeSQL = `SELECT ` + nodeName + `,
 func (n node) Describe(ctx context.Context) (d server.Description, err error) {
 	var version, database, user string
 	var flushLog, syncBinlog int
-	err = n.Query(ctx, sqlpool.Call{Op: "first query", SQL: describeSQL, Cancel: true}, func() {}, func(rows *sql.Rows) error {
+	query := sqlpool.Call{Op: "first query", SQL: describeSQL, Cancel: true}
+	err = n.Query(ctx, query, func() {}, func(rows *sql.Rows) error {
 		return rows.Scan(&d.Name, &d.Replica, (*clock)(&d.Now), &version, &database, &user, &flushLog, &syncBinlog)
 	})
+
 	d.Durability = durability(flushLog, syncBinlog)
 	product := "MySQL"
 	if number, _, found := strings.Cut(version, "-MariaDB"); found {
-		product, version = "MariaDB", number
+		product = "MariaDB"
+		version = number
 	}
-	d.Connection = store.Finding{Check: "connection", Found: fmt.Sprintf("%s %s, database %s as %s", product, version, database, user)}
+
+	d.Connection = store.Finding{
+		Check: "connection",
+		Found: fmt.Sprintf("%s %s, database %s as %s", product, version, database, user),
+	}
+
 	if d.Replica {
 		d.Connection.Found += "; the server is read-only"
-		d.Connection.Remedy, d.Connection.Problem = "connect to the primary, or list all nodes: mysql://USER@A,B,C/DATABASE", true
+		d.Connection.Remedy = "connect to the primary, or list all nodes: mysql://USER@A,B,C/DATABASE"
+		d.Connection.Problem = true
 	}
 	return d, err
 }

@@ -25,7 +25,7 @@ type silent struct {
 }
 
 func (s *silent) Connect(context.Context) (driver.Conn, error) {
-	return &connection{driverConn: s, untie: func() bool { return true }}, nil
+	return &connection{driverConn: s, stopClosing: func() bool { return true }}, nil
 }
 
 func (s *silent) Ping(ctx context.Context) error {

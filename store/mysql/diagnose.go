@@ -86,25 +86,32 @@ func (s *Store) DiagnoseReadOnly(ctx context.Context) []store.Finding {
 // pairs runs a batch whose result has two columns, and returns that result as a map.
 func (s *Store) pairs(ctx context.Context, op, text string) (variables, error) {
 	found := variables{}
-	return found, s.pool.Query(ctx, sqlpool.Call{Op: op, SQL: text, Cancel: true}, func() {}, func(rows *sql.Rows) error {
+	err := s.pool.Query(ctx, sqlpool.Call{Op: op, SQL: text, Cancel: true}, func() {}, func(rows *sql.Rows) error {
 		var key, value string
 		err := rows.Scan(&key, &value)
 		found[key] = value
 		return err
 	})
+	return found, err
 }
 
 func (s *Store) diagnoseEncryption(ctx context.Context) []store.Finding {
-	const check, remedy = "encryption", "put ssl-mode=VERIFY_IDENTITY into the connection string, unless the network is trusted"
+	const check = "encryption"
+	const remedy = "put ssl-mode=VERIFY_IDENTITY into the connection string, unless the network is trusted"
+
 	var own *connection
 	var name, cipher string
 	err := s.pool.Use(ctx, "check the encryption", func(conn *sql.Conn) error {
-		_ = conn.Raw(func(c any) error { own = c.(*connection); return nil })
+		_ = conn.Raw(func(c any) error {
+			own = c.(*connection)
+			return nil
+		})
 		return conn.QueryRowContext(ctx, "SHOW SESSION STATUS LIKE 'Ssl_cipher'").Scan(&name, &cipher)
 	})
 	if err != nil {
 		return []store.Finding{servererr.FailedCheck(check, err)}
 	}
+
 	return server.Privacy{Encrypted: cipher != "", Verified: own.verifies, Local: own.local}.Findings(remedy)
 }
 
@@ -113,24 +120,37 @@ func (s *Store) diagnoseSettings(ctx context.Context) []store.Finding {
 	if err != nil {
 		return []store.Finding{servererr.FailedCheck("settings", err)}
 	}
-	return append(append(v.findings(), s.diagnoseQuota(ctx)...), s.diagnoseConnections(ctx))
+
+	list := v.findings()
+	list = append(list, s.diagnoseQuota(ctx)...)
+	return append(list, s.diagnoseConnections(ctx))
 }
 
 // diagnoseRole implements [server.Checks.Role].
 func (s *Store) diagnoseRole(ctx context.Context) []store.Finding {
-	if kind := s.seen.load(); kind == onePrimary || kind == severalPrimaries { // each member applies the log of its group
+	// Each member applies the log of its group.
+	if kind := s.seen.load(); kind == onePrimary || kind == severalPrimaries {
 		return nil
 	}
-	f := store.Finding{Check: "role", Found: "this server replicates another one",
-		Remedy: "if it is a replica, connect to the primary, and set read_only here: otherwise both servers grant the same locks"}
+
+	f := store.Finding{
+		Check: "role",
+		Found: "this server replicates another one",
+		Remedy: "if it is a replica, connect to the primary, and set read_only here: " +
+			"otherwise both servers grant the same locks",
+	}
+
 	found, unseen := s.replication(ctx)
 	if found["Slave_running"] != "" {
 		return []store.Finding{f}
 	}
+
 	followed, err := s.pairs(ctx, "look for replication", followedSQL)
-	if err = cmp.Or(unseen, unlessRefused(err)); err != nil {
+	err = cmp.Or(unseen, unlessRefused(err))
+	if err != nil {
 		return server.UnknownRole(err)
 	}
+
 	if len(followed) > 0 && s.seen.load() != galera {
 		f.Found = "this server has applied the transactions of another one, and has committed none of its own since"
 		return []store.Finding{f}
@@ -143,11 +163,24 @@ func (s *Store) diagnoseConnections(ctx context.Context) store.Finding {
 	if err != nil {
 		return server.UncountedConnections(err.Error())
 	}
-	count := func(key string) int { n, _ := strconv.Atoi(v[key]); return n }
-	c := server.Connections{Setting: "max_connections", Limit: count("server"), Used: count("Threads_connected"),
-		Own: count("own"), Counted: "all connections of this user, whichever program has opened them"}
+
+	count := func(key string) int {
+		n, _ := strconv.Atoi(v[key])
+		return n
+	}
+
+	c := server.Connections{
+		Setting: "max_connections",
+		Limit:   count("server"),
+		Used:    count("Threads_connected"),
+		Own:     count("own"),
+		Counted: "all connections of this user, whichever program has opened them",
+	}
+
 	if limit := count("user"); limit > 0 && limit-c.Own < c.Limit-c.Used {
-		c.Setting, c.Limit, c.Used = "max_user_connections", limit, c.Own
+		c.Setting = "max_user_connections"
+		c.Limit = limit
+		c.Used = c.Own
 	}
 	return c.Finding()
 }
@@ -158,14 +191,21 @@ var quota = regexp.MustCompile(`MAX_[A-Z]+_PER_HOUR \d+`)
 // diagnoseQuota warns about any quota, however large, because the store's usage depends on the number of processes.
 func (s *Store) diagnoseQuota(ctx context.Context) []store.Finding {
 	var account string // it may have the hash of the password, and must not be shown
-	_ = s.pool.Query(ctx, sqlpool.Call{Op: "read the quotas", SQL: "SHOW CREATE USER CURRENT_USER()", Cancel: true}, func() {},
-		func(rows *sql.Rows) error { return rows.Scan(&account) })
+	query := sqlpool.Call{Op: "read the quotas", SQL: "SHOW CREATE USER CURRENT_USER()", Cancel: true}
+	_ = s.pool.Query(ctx, query, func() {}, func(rows *sql.Rows) error { return rows.Scan(&account) })
+
 	quotas := quota.FindAllString(account, -1)
 	if quotas == nil {
 		return nil
 	}
-	return []store.Finding{{Check: "quota", Found: "this account has " + strings.Join(quotas, ", "),
-		Remedy: "set it to 0 with ALTER USER … WITH …: each process that waits sends thousands of statements an hour, and when a quota is used up, held locks are lost"}}
+
+	return []store.Finding{{
+		Check: "quota",
+		Found: "this account has " + strings.Join(quotas, ", "),
+		Remedy: "set it to 0 with ALTER USER … WITH …: " +
+			"each process that waits sends thousands of statements an hour, " +
+			"and when a quota is used up, held locks are lost",
+	}}
 }
 
 // durability checks the settings that decide whether a commit is flushed. A session cannot override them.
@@ -173,36 +213,61 @@ func durability(flushLog, syncBinlog int) store.Finding {
 	var weak, remedies []string
 	check := func(name string, value int) {
 		if value != 1 {
-			weak, remedies = append(weak, fmt.Sprint(name, " is ", value)), append(remedies, name+" = 1")
+			weak = append(weak, fmt.Sprint(name, " is ", value))
+			remedies = append(remedies, name+" = 1")
 		}
 	}
+
 	check("innodb_flush_log_at_trx_commit", flushLog)
 	check("sync_binlog", syncBinlog)
 	if len(weak) == 0 {
 		return store.Finding{Check: "durability", Found: "each commit waits for the disk"}
 	}
-	return store.Finding{Check: "durability", Found: strings.Join(weak, ", "),
-		Remedy: "set " + strings.Join(remedies, " and ") + ": after a crash or a power cut, the server may forget locks that were granted"}
+
+	return store.Finding{
+		Check: "durability",
+		Found: strings.Join(weak, ", "),
+		Remedy: "set " + strings.Join(remedies, " and ") + ": after a crash or a power cut, " +
+			"the server may forget locks that were granted",
+	}
 }
 
 // findings judges the variables of settingsSQL.
 func (v variables) findings() (list []store.Finding) {
 	if v["log_bin"] == "ON" && v["binlog_format"] == "STATEMENT" {
-		list = append(list, store.Finding{Check: "binary log", Found: "binlog_format is STATEMENT", Problem: true,
-			Remedy: "set it to ROW or MIXED: the server cannot log the store's changes"})
+		list = append(list, store.Finding{
+			Check:   "binary log",
+			Found:   "binlog_format is STATEMENT",
+			Problem: true,
+			Remedy:  "set it to ROW or MIXED: the server cannot log the store's changes",
+		})
 	}
+
 	if v["group_replication_group_name"] != "" && v["group_replication_consistency"] == "EVENTUAL" {
-		list = append(list, store.Finding{Check: "group", Found: "group_replication_consistency is EVENTUAL",
-			Remedy: "set it to BEFORE_ON_PRIMARY_FAILOVER: a new primary may serve reads before it has applied the last grants"})
+		list = append(list, store.Finding{
+			Check: "group",
+			Found: "group_replication_consistency is EVENTUAL",
+			Remedy: "set it to BEFORE_ON_PRIMARY_FAILOVER: " +
+				"a new primary may serve reads before it has applied the last grants",
+		})
 	}
+
 	// Before version 11.1, MariaDB has only the old name of the variable.
-	if level := cmp.Or(v["transaction_isolation"], v["tx_isolation"]); level == "REPEATABLE-READ" || level == "SERIALIZABLE" {
-		list = append(list, store.Finding{Check: "isolation", Found: "the server's default is " + strings.ReplaceAll(level, "-", " ") +
-			"; DoTx uses READ COMMITTED unless it is given mutex.WithIsolation"})
+	level := cmp.Or(v["transaction_isolation"], v["tx_isolation"])
+	if level == "REPEATABLE-READ" || level == "SERIALIZABLE" {
+		list = append(list, store.Finding{
+			Check: "isolation",
+			Found: "the server's default is " + strings.ReplaceAll(level, "-", " ") +
+				"; DoTx uses READ COMMITTED unless it is given mutex.WithIsolation",
+		})
 	}
+
 	if size, _ := strconv.Atoi(v["max_allowed_packet"]); size < 16<<20 {
-		list = append(list, store.Finding{Check: "requests", Found: fmt.Sprintf("max_allowed_packet is %d bytes", size),
-			Remedy: "set it to 16M or more: a request for many locks with long names or notes may fail"})
+		list = append(list, store.Finding{
+			Check:  "requests",
+			Found:  fmt.Sprintf("max_allowed_packet is %d bytes", size),
+			Remedy: "set it to 16M or more: a request for many locks with long names or notes may fail",
+		})
 	}
 	return list
 }
@@ -218,7 +283,8 @@ func (s *Store) replication(ctx context.Context) (variables, error) {
 // replicated also reports semisynchronous replicas: when they are slow, the primary stops waiting for them.
 func (s *Store) replicated(ctx context.Context) string {
 	found, _ := s.replication(ctx) // diagnoseRole reports an error
-	if delete(found, "Slave_running"); len(found) == 0 {
+	delete(found, "Slave_running")
+	if len(found) == 0 {
 		return ""
 	}
 	return "another server replicates this one"

@@ -33,7 +33,8 @@ func (s *Store) quorum(ctx context.Context) *server.Quorum {
 	case onePrimary, severalPrimaries:
 		v, _ := s.pairs(ctx, op, "SHOW VARIABLES LIKE 'group_replication_member_expel_timeout'")
 		q := groupQuorum(kind, v["group_replication_member_expel_timeout"])
-		if _, err := s.pairs(ctx, op, membersSQL); number(err) == denied {
+		_, err := s.pairs(ctx, op, membersSQL)
+		if number(err) == denied {
 			q.Topology.Remedy = "grant this user SELECT on performance_schema.replication_group_members, " +
 				"so that the store can tell the group from a member that was bootstrapped beside it"
 		}
@@ -48,17 +49,26 @@ var (
 )
 
 func galeraQuorum(options, size string) *server.Quorum {
-	q := &server.Quorum{Writers: true, Faster: "lower evs.suspect_timeout in wsrep_provider_options", Topology: store.Finding{
-		Found: fmt.Sprintf("a Galera cluster of size %s: while a majority is left, a failover loses a lock only if Galera loses a commit", size),
-	}}
+	q := &server.Quorum{
+		Writers: true,
+		Faster:  "lower evs.suspect_timeout in wsrep_provider_options",
+		Topology: store.Finding{
+			Found: fmt.Sprintf("a Galera cluster of size %s: "+
+				"while a majority is left, a failover loses a lock only if Galera loses a commit", size),
+		},
+	}
+
 	if match := suspectTimeout.FindStringSubmatch(options); match != nil {
 		if wait, err := time.ParseDuration(strings.ToLower(match[1])); err == nil {
 			q.Failover = wait + galeraRegroups
 		}
 	}
+
 	if match := ignoresSplit.FindStringSubmatch(options); match != nil {
-		q.Topology.Found = "a Galera cluster in which nodes without a majority go on writing: after a split, both sides grant the same locks"
-		q.Topology.Remedy, q.Topology.Problem = "set pc.ignore_"+match[1]+" = false in wsrep_provider_options", true
+		q.Topology.Found = "a Galera cluster in which nodes without a majority go on writing: " +
+			"after a split, both sides grant the same locks"
+		q.Topology.Remedy = "set pc.ignore_" + match[1] + " = false in wsrep_provider_options"
+		q.Topology.Problem = true
 	} else if size == "1" || size == "2" {
 		q.Topology.Remedy = "run three nodes, or two and an arbitrator: with fewer, a node that dies stops all locks"
 	}
@@ -66,14 +76,21 @@ func galeraQuorum(options, size string) *server.Quorum {
 }
 
 func groupQuorum(kind cluster, expelTimeout string) *server.Quorum {
-	q := &server.Quorum{Writers: kind == severalPrimaries, Failover: groupRegroups, Faster: "set group_replication_member_expel_timeout = 0"}
+	q := &server.Quorum{
+		Writers:  kind == severalPrimaries,
+		Failover: groupRegroups,
+		Faster:   "set group_replication_member_expel_timeout = 0",
+	}
+
 	primaries := "several primaries"
 	if kind == onePrimary {
 		primaries = "one primary"
-		if seconds, _ := strconv.Atoi(expelTimeout); seconds > 0 { // the others elect a primary only when they have expelled the old one
+		// The others elect a primary only when they have expelled the old one.
+		if seconds, _ := strconv.Atoi(expelTimeout); seconds > 0 {
 			q.Failover += time.Duration(seconds)*time.Second + expelRound
 		}
 	}
+
 	q.Topology.Found = "a group with " + primaries + ": while a majority is left, a failover loses no lock"
 	return q
 }

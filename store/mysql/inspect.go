@@ -37,10 +37,12 @@ func (s *Store) NextInLine(ctx context.Context, names []string) (map[string]stor
 func (s *Store) Break(ctx context.Context, name, owner string) (store.Lease, error) {
 	s.hosts.AllowCommits()
 	return inspect.Break(ctx, name, owner, func(ctx context.Context, c store.Claim) (store.Lease, error) {
-		build, broken := breakSQL, entry{name: c.Name, owner: c.Owner, other: store.BrokenOwner(owner)}
+		build := breakSQL
+		broken := entry{name: c.Name, owner: c.Owner, other: store.BrokenOwner(owner)}
 		if store.IsFinished(owner) {
 			build = releaseSQL
 		}
+
 		attempts, err := s.send(ctx, sqlpool.Call{Op: "break", Cancel: true}, s.table.batchText(build), broken)
 		if err != nil || !attempts[0].chosen || attempts[0].row.Left == 0 {
 			return store.Lease{}, err
@@ -54,12 +56,14 @@ func (s *Store) Survey(ctx context.Context, names []string) (store.Survey, error
 	if err := store.ValidateSurvey(names); err != nil {
 		return store.Survey{}, err
 	}
+
 	s.hosts.AllowCommits() // a bulk read is the first step of a lock on a set
 
 	rows, err := s.read(ctx, sqlpool.Call{Op: "survey"}, names)
 	if err != nil {
 		return store.Survey{}, err
 	}
+
 	return inspect.Survey(names, func(name string) store.Lease { return rows[name] }), nil
 }
 
@@ -86,12 +90,15 @@ func (s *Store) read(ctx context.Context, call sqlpool.Call, names []string) (ma
 		for i, name := range some {
 			claims[i].name = name
 		}
+
 		attempts, err := hosts.Retry(func() ([]attempt, error) { return s.send(ctx, call, s.get, claims...) })
 		if err != nil {
 			return nil, err
 		}
+
 		for _, r := range attempts {
-			rows[r.row.Name], rows[r.nextWaiter.Name] = r.row, r.nextWaiter
+			rows[r.row.Name] = r.row
+			rows[r.nextWaiter.Name] = r.nextWaiter
 		}
 	}
 	return rows, nil
@@ -100,7 +107,10 @@ func (s *Store) read(ctx context.Context, call sqlpool.Call, names []string) (ma
 // page is an [inspect.Pager]. Its bounds work because no name contains the byte 0x00, and valid UTF-8 never contains
 // 0xFF.
 func (s *Store) page(ctx context.Context, prefix, after string) (page []store.Lease, more bool, err error) {
-	text := "SET @first = " + literal(max(prefix, after+"\x00")) + ", @end = " + literal(prefix+"\xff") + ", " + s.pages
+	first := max(prefix, after+"\x00")
+	end := prefix + "\xff"
+	text := "SET @first = " + literal(first) + ", @end = " + literal(end) + ", " + s.pages
+
 	page, err = hosts.Retry(func() (page []store.Lease, err error) {
 		err = s.pool.Query(ctx, sqlpool.Call{Op: "list", Cancel: true, SQL: text}, func() {}, func(rows *sql.Rows) error {
 			var now time.Time
@@ -114,5 +124,6 @@ func (s *Store) page(ctx context.Context, prefix, after string) (page []store.Le
 		})
 		return page, err
 	})
+
 	return page, len(page) == store.MaxBatch, err
 }

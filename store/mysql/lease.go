@@ -39,26 +39,35 @@ func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result
 	if err != nil || len(valid) == 0 {
 		return results, err
 	}
+
 	renew := func(b batchText, some ...int) (skipped []int, _ error) {
 		entries := make([]entry, len(some))
 		for n, i := range some {
 			entries[n] = entry{name: claims[i].Name, owner: claims[i].Owner, ttl: claims[i].TTL}
 		}
+
 		attempts, err := hosts.Retry(func() ([]attempt, error) {
 			return s.send(ctx, sqlpool.Call{Op: "renew", Priority: budget.Renewing}, b, entries...)
 		})
+
 		for n, i := range some {
 			if err != nil {
 				results[i].Err = err
-			} else if results[i] = attempts[n].result("renew", entries[n]); errors.Is(results[i].Err, sqlpool.ErrLocked) {
+				continue
+			}
+
+			results[i] = attempts[n].result("renew", entries[n])
+			if errors.Is(results[i].Err, sqlpool.ErrLocked) {
 				skipped = append(skipped, i)
 			}
 		}
 		return skipped, err
 	}
+
 	for _, i := range valid {
 		s.pool.Renewing(claims[i])
 	}
+
 	skipped, err := renew(s.renewals, valid...)
 	if number(err) == lockTimeout { // this batch waits for no row, so the whole table must be locked
 		err = servererr.BlockFinder(s.describeTableLock).Explain(ctx, "", err)
@@ -66,9 +75,11 @@ func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result
 	if err != nil {
 		return nil, err
 	}
+
 	for _, i := range valid {
 		s.pool.Renewed(claims[i], results[i])
 	}
+
 	// Fenced transactions can follow each other without a gap, so a renewal has to queue for its row. However many rows
 	// are locked, the call waits for only one of them, and for none if the delay would endanger a lease that is already
 	// renewed.
@@ -76,7 +87,8 @@ func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result
 	if len(skipped) > 0 && !hurried {
 		n := rand.IntN(len(skipped)) //nolint:gosec // the choice is random so that each row gets its turn
 		_, _ = renew(s.lockedRenewal, skipped[n])
-		if skipped = slices.Delete(skipped, n, n+1); len(skipped) > 0 {
+		skipped = slices.Delete(skipped, n, n+1)
+		if len(skipped) > 0 {
 			_, _ = renew(s.renewals, skipped...)
 		}
 	}
@@ -94,9 +106,12 @@ func (a attempt) result(op string, c entry) store.Result {
 // startRelease is the nonblocking form of [Store.Release], for the single claim of an Unlock. It sends [releaseSQL].
 func (s *Store) startRelease(c *call.Batch) {
 	resume := func(ctx context.Context, c store.Claim, a attempt, err error) ([]store.Result, error) {
-		return sqlpool.Results([]store.Result{s.resumeRelease(ctx, c, a, err)}, []int{0})
+		result := s.resumeRelease(ctx, c, a, err)
+		return sqlpool.Results([]store.Result{result}, []int{0})
 	}
-	sqlpool.Start(s.releases.operation, c, s.beginRelease(c.Claims[0]), settleRelease, resume)
+
+	release := s.beginRelease(c.Claims[0])
+	sqlpool.Start(s.releases.operation, c, release, settleRelease, resume)
 }
 
 // settleRelease returns the result if the first statement has deleted the row, and no further one is needed.
@@ -111,8 +126,10 @@ func (s *Store) Release(ctx context.Context, claims []store.Claim) ([]store.Resu
 	if err != nil {
 		return nil, err
 	}
+
 	sqlpool.Each(valid, store.MaxBatch, func(i int) {
-		a, err := s.releases.operation.Do(ctx, s.beginRelease(claims[i]))
+		release := s.beginRelease(claims[i])
+		a, err := s.releases.operation.Do(ctx, release)
 		results[i] = s.resumeRelease(ctx, claims[i], a, err)
 	})
 	return sqlpool.Results(results, valid)
@@ -130,9 +147,11 @@ func releaseEntry(c store.Claim) entry { return entry{name: c.Name, owner: c.Own
 
 // resumeRelease continues a release after its batched statement.
 func (s *Store) resumeRelease(ctx context.Context, c store.Claim, a attempt, err error) store.Result {
-	if a, err = s.releases.resume(ctx, releaseEntry(c), a, err); err != nil {
+	a, err = s.releases.resume(ctx, releaseEntry(c), a, err)
+	if err != nil {
 		return store.Result{Err: err}
 	}
+
 	s.leaveLine(ctx, c.Owner, a)
 	return a.result("release", releaseEntry(c))
 }
@@ -142,16 +161,20 @@ func (s *Store) Finish(ctx context.Context, c store.Claim, hold time.Duration) (
 	if err := errors.Join(c.ValidateKey(), store.ValidateHold(hold)); err != nil {
 		return store.Lease{}, err
 	}
+
 	s.hosts.AllowCommits()
 	finish := entry{name: c.Name, owner: c.Owner, other: store.FinishedOwner(c.Owner), ttl: hold}
 	s.pool.Released(c)
 	a, err := s.finishes.do(ctx, finish)
-	if err == nil {
-		s.leaveLine(ctx, c.Owner, a)
-	}
-	if err != nil || isFinished(finish, a) {
+	if err != nil {
 		return a.row, err
 	}
+
+	s.leaveLine(ctx, c.Owner, a)
+	if isFinished(finish, a) {
+		return a.row, nil
+	}
+
 	result := a.result("finish", finish)
 	return result.Lease, result.Err
 }

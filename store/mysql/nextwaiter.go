@@ -16,7 +16,14 @@ func (s *Store) getInLine(ctx context.Context, c store.Claim, d store.Decision, 
 		_, _ = s.pollTimes.do(ctx, entry{name: c.Place(), ttl: d.Refusal.Again})
 		return true
 	}
-	a, err := s.nextWaiters.do(ctx, entry{name: c.Place(), owner: c.Owner, other: seen.Owner, waited: c.Waited, ttl: d.Place.Left})
+
+	a, err := s.nextWaiters.do(ctx, entry{
+		name:   c.Place(),
+		owner:  c.Owner,
+		other:  seen.Owner,
+		waited: c.Waited,
+		ttl:    d.Place.Left,
+	})
 	if err != nil {
 		d.Refusal.Again = 0 // without a next-waiter row, it must not poll slowly
 	}

@@ -17,9 +17,11 @@ import (
 
 // entry is a claim in the form in which a batch receives it.
 type entry struct {
-	name, owner, note string
-	line              string // see [store.Claim.Line]
-	waited            time.Duration
+	name   string
+	owner  string
+	note   string
+	line   string // see [store.Claim.Line]
+	waited time.Duration
 
 	// other is a second owner. A handoff, and a claim that takes over a next-waiter row, expect to find it in the row.
 	// Finish and Break write it to the row.
@@ -31,7 +33,15 @@ type entry struct {
 }
 
 func entryOf(c store.Claim) entry {
-	return entry{name: c.Name, owner: c.Owner, note: c.Metadata, line: c.Line, waited: c.Waited, other: c.Predecessor, ttl: c.TTL}
+	return entry{
+		name:   c.Name,
+		owner:  c.Owner,
+		note:   c.Metadata,
+		line:   c.Line,
+		waited: c.Waited,
+		other:  c.Predecessor,
+		ttl:    c.TTL,
+	}
 }
 
 // key identifies the entry's own row.
@@ -66,33 +76,43 @@ func (q request) with(t batchText) string {
 	@ttl = %d,
 	@waited = %d,
 	`
+
 		return string(appendClaim(nil, variables, &q.claims[0], q.claims[0].nextWaiter())) + t.one
 	}
-	b := append(make([]byte, 0, len(t.many)+256*len(q.claims)), "SET @claims = '["...)
+
+	b := make([]byte, 0, len(t.many)+256*len(q.claims))
+	b = append(b, "SET @claims = '["...)
 	for n, i := range q.order {
 		if n > 0 {
 			b = append(b, ',')
 		}
+
 		c := &q.claims[i]
 		nextWaiter := c.nextWaiter()
 		if nextWaiter == store.Place("")+c.name { // see [manyClaims]
 			nextWaiter = ""
 		}
+
 		b = appendClaim(b, `["%x","%x","%x","%x","%x",%d,%d]`, c, nextWaiter)
 	}
-	return string(append(append(b, "]',\n\t"...), t.many...))
+
+	b = append(b, "]',\n\t"...)
+	b = append(b, t.many...)
+	return string(b)
 }
 
 func appendClaim(b []byte, format string, c *entry, nextWaiter string) []byte {
-	return fmt.Appendf(b, format, c.name, nextWaiter, c.owner, c.other, c.note, c.ttl.Microseconds(), max(0, c.waited.Microseconds()))
+	waited := max(0, c.waited.Microseconds())
+	return fmt.Appendf(b, format, c.name, nextWaiter, c.owner, c.other, c.note, c.ttl.Microseconds(), waited)
 }
 
 // attempt is the result of a batch for one claim.
 type attempt struct {
-	now             time.Time
-	token           uint64
-	chosen          bool        // the batch has locked the row, and has changed it if the claim was entitled to
-	row, nextWaiter store.Lease // the lease's row and its next-waiter row, just before the commit; zero if missing
+	now        time.Time
+	token      uint64
+	chosen     bool        // the batch has locked the row, and has changed it if the claim was entitled to
+	row        store.Lease // the lease's row just before the commit; zero if missing
+	nextWaiter store.Lease // the next-waiter row at the same moment; zero if missing
 }
 
 // scan reads the result of a batch. It returns the attempts in the order of the claims.
@@ -104,16 +124,19 @@ func (q request) scan(rows *sql.Rows) ([]attempt, error) {
 	if err := rows.Scan((*clock)(&now), &token, &chosen, &packed); err != nil {
 		return nil, err
 	}
+
 	attempts, err := q.unpack(packed, now)
 	if err != nil || !chosen.Valid {
 		return attempts, err
 	}
+
 	for ordinal := range strings.SplitSeq(chosen.String, ",") {
 		i, err := q.indexOf(ordinal)
 		if err != nil {
 			return nil, err
 		}
-		attempts[i].chosen, attempts[i].token = true, token
+		attempts[i].chosen = true
+		attempts[i].token = token
 	}
 	return attempts, nil
 }
@@ -121,7 +144,8 @@ func (q request) scan(rows *sql.Rows) ([]attempt, error) {
 // indexOf returns the index of a claim, given its number in the batch. Numbers start at 1.
 func (q request) indexOf(ordinal string) (int, error) {
 	n, err := strconv.Atoi(ordinal)
-	if err = errors.Join(err, sqlpool.CheckOrdinal(n-1, len(q.order))); err != nil {
+	err = errors.Join(err, sqlpool.CheckOrdinal(n-1, len(q.order)))
+	if err != nil {
 		return 0, err
 	}
 	return q.order[n-1], nil
@@ -132,25 +156,32 @@ func (q request) indexOf(ordinal string) (int, error) {
 // present.
 func (q request) unpack(packed []byte, now time.Time) ([]attempt, error) {
 	rows := make(map[string]string, len(q.claims))
-	if json.Unmarshal(packed, &rows) != nil || len(rows) != len(q.claims) {
+	err := json.Unmarshal(packed, &rows)
+	if err != nil || len(rows) != len(q.claims) {
 		return nil, sqlpool.ErrNoResult
 	}
+
 	attempts := make([]attempt, len(q.claims))
 	for ordinal, both := range rows {
 		i, err := q.indexOf(ordinal)
 		if err != nil {
 			return nil, err
 		}
+
 		row, nextWaiter, whole := strings.Cut(both, "|")
 		if !whole {
 			return nil, sqlpool.ErrNoResult
 		}
+
 		r := &attempts[i]
 		r.now = now
-		if r.row, err = unpackRow(q.claims[i].name, row, now); err != nil {
+		r.row, err = unpackRow(q.claims[i].name, row, now)
+		if err != nil {
 			return nil, err
 		}
-		if r.nextWaiter, err = unpackRow(q.claims[i].nextWaiter(), nextWaiter, now); err != nil {
+
+		r.nextWaiter, err = unpackRow(q.claims[i].nextWaiter(), nextWaiter, now)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -163,10 +194,12 @@ func unpackRow(name, packed string, now time.Time) (store.Lease, error) {
 	if packed == "" {
 		return store.Lease{}, nil
 	}
+
 	fields := append(strings.Split(packed, ","), "")
 	if len(fields) < 5 {
 		return store.Lease{}, sqlpool.ErrNoResult
 	}
+
 	l := store.Lease{Name: name}
 	owner, err := hex.DecodeString(fields[0])
 	metadata, metadataErr := hex.DecodeString(fields[4])
@@ -175,7 +208,10 @@ func unpackRow(name, packed string, now time.Time) (store.Lease, error) {
 			*t, err = time.Parse(time.DateTime, fields[1+i])
 		}
 	}
-	l.Owner, l.Metadata, l.Left = string(owner), string(metadata), max(0, l.Expires.Sub(now))
+
+	l.Owner = string(owner)
+	l.Metadata = string(metadata)
+	l.Left = max(0, l.Expires.Sub(now))
 	return l, errors.Join(err, metadataErr)
 }
 
