@@ -109,7 +109,8 @@ type locker struct {
 const opBlocked = "look for open transactions"
 
 func (s *Store) findLockers(ctx context.Context, statement string) (lockers []locker, err error) {
-	err = s.pool.query(ctx, request{op: opBlocked, cancel: true, sql: statement, args: []any{s.table.String()}}, func(rows pgx.Rows) error {
+	req := request{op: opBlocked, cancel: true, sql: statement, args: []any{s.table.String()}}
+	err = s.pool.query(ctx, req, func(rows pgx.Rows) error {
 		var l locker
 		err := rows.Scan(&l.ID, &l.User, &l.Program, &l.Host, &l.State, &l.transaction, &l.wholeTable)
 		lockers = append(lockers, l)
@@ -128,15 +129,18 @@ func (s *Store) findBlock(ctx context.Context, name string) (*servererr.BlockedE
 	if len(lockers) > 0 && lockers[0].wholeTable {
 		return blockedBy("", lockers[0]), nil
 	}
+
 	queue, err := s.findLockers(ctx, waiterSQL)
 	if len(queue) > 0 && err == nil {
 		blocked := blockedBy("", queue[1:]...)
 		blocked.Waiter = &queue[0].Session
 		return blocked, nil
 	}
+
 	if err != nil || len(lockers) == 0 {
 		return nil, err
 	}
+
 	var transaction string
 	err = s.pool.ask(ctx, opBlocked, s.table.script(lockedRowSQL), []any{name}, &name, &transaction)
 	if err != nil || transaction == "" {

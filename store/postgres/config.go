@@ -44,11 +44,17 @@ type Config struct {
 }
 
 // table is a validated schema name and table name.
-type table struct{ schema, name string }
+type table struct {
+	schema string
+	name   string
+}
 
 func (c Config) table() (table, error) {
 	t := table{schema: cmp.Or(strings.Clone(c.Schema), "leasehold"), name: cmp.Or(strings.Clone(c.Table), "leases")}
-	return t, errors.Join(checkIdentifier("schema", t.schema, maxIdentifier), checkIdentifier("table", t.name, maxIdentifier-len(tokenSuffix)))
+	return t, errors.Join(
+		checkIdentifier("schema", t.schema, maxIdentifier),
+		checkIdentifier("table", t.name, maxIdentifier-len(tokenSuffix)),
+	)
 }
 
 const (
@@ -70,6 +76,7 @@ func checkIdentifier(what, s string, most int) error {
 	default:
 		return nil
 	}
+
 	return fmt.Errorf("%w name of a %s, %q: it %s", store.ErrInvalid, what, s, problem)
 }
 

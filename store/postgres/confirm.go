@@ -41,26 +41,38 @@ func (s *Store) addReplicas(cfg Config) error {
 	if err := secret.Resolve(&cfg.Password, &cfg.PasswordFile); err != nil {
 		return errors.Join(err, s.Close())
 	}
+
 	replica := func(p *pool) server.Node {
-		p.replica, p.history.Limit = true, servererr.MaxReplicaOutage
+		p.replica = true
+		p.history.Limit = servererr.MaxReplicaOutage
 		return node{p, s.sql.look}
 	}
+
 	err := s.server.OpenReplicas(cfg.Replicas, func(text string) (r server.Replica, _ error) {
 		at, err := parseAddress(text, cfg)
 		if err != nil {
 			return r, err
 		}
+
 		p, err := open(at, server.ReplicaConns, false, s.table)
 		if err != nil {
 			return r, err
 		}
+
 		c := p.Config().ConnConfig
-		return server.Replica{Node: replica(p), Address: net.JoinHostPort(c.Host, strconv.Itoa(int(c.Port))), Warnings: at.warnings}, nil
+		return server.Replica{
+			Node:     replica(p),
+			Address:  net.JoinHostPort(c.Host, strconv.Itoa(int(c.Port))),
+			Warnings: at.warnings,
+		}, nil
 	})
 	if err != nil {
 		return err
 	}
-	return server.BorrowReplicas(s.server, "pool", cfg.ReplicaPools, func(db *pgxpool.Pool) server.Node { return replica(borrowed(db, s.table)) })
+
+	return server.BorrowReplicas(s.server, "pool", cfg.ReplicaPools, func(db *pgxpool.Pool) server.Node {
+		return replica(borrowed(db, s.table))
+	})
 }
 
 // Replicas implements [store.Confirmer].
@@ -88,6 +100,7 @@ func (n node) Look(ctx context.Context, leases []store.Lease, grants bool) (serv
 	if !grants {
 		c.priority = budget.Renewing
 	}
+
 	err := n.pool.query(ctx, c, func(rows pgx.Rows) error {
 		var ordinal int
 		var started time.Time
@@ -95,6 +108,7 @@ func (n node) Look(ctx context.Context, leases []store.Lease, grants bool) (serv
 		if err := rows.Scan(&started, &l.Replica, &ordinal, &expires); err != nil {
 			return err
 		}
+
 		l.Server = serverName(started)
 		if expires != nil {
 			l.Expires[ordinal-1] = expires.UTC()

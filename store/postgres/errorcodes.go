@@ -27,8 +27,12 @@ type errorRow struct {
 
 func (r errorRow) matches(err error) bool {
 	code := code(err)
-	return code != "" && slices.ContainsFunc(strings.Fields(r.codes), func(c string) bool { return strings.HasPrefix(code, c) }) &&
-		strings.Contains(err.Error(), r.text)
+	if code == "" {
+		return false
+	}
+
+	listed := slices.ContainsFunc(strings.Fields(r.codes), func(c string) bool { return strings.HasPrefix(code, c) })
+	return listed && strings.Contains(err.Error(), r.text)
 }
 
 // loginMeanings classifies the errors of a connection attempt, and statementMeanings those of a statement. The first
@@ -41,14 +45,18 @@ var loginMeanings = []errorRow{
 	{"08P01", "no such user", loginRefused},
 	{"3D000", "", noDatabase},
 	{"08P01", "no such database", noDatabase},
-	{"08P01", "SSL required", servererr.Wrong("the pooler accepts only encrypted connections: put sslmode=verify-full into the connection string")},
+	{"08P01", "SSL required", servererr.Wrong("the pooler accepts only encrypted connections: " +
+		"put sslmode=verify-full into the connection string")},
 	{"08P01", "unsupported startup parameter", wrongParameter},
 	{"42501", "parameter", wrongParameter},
-	{"42501", "", servererr.Refused(maintenance, "this user must not connect to the database: GRANT CONNECT ON DATABASE … TO the user")},
+	{"42501", "", servererr.Refused(maintenance,
+		"this user must not connect to the database: GRANT CONNECT ON DATABASE … TO the user")},
 	{"0A 22 42 55P02", "", wrongParameter},
-	{"55000", "", servererr.TransientOr(maintenance, "the database accepts no connections: name another one, or ALTER DATABASE … ALLOW_CONNECTIONS true")},
+	{"55000", "", servererr.TransientOr(maintenance, "the database accepts no connections: "+
+		"name another one, or ALTER DATABASE … ALLOW_CONNECTIONS true")},
 	{"P0", "", servererr.TransientOr(maintenance, "a login trigger refuses this user: see the server's log")},
-	{"53300", "", servererr.Meaning{Remedy: "if this happens often, raise max_connections, or the CONNECTION LIMIT of the user or the database"}},
+	{"53300", "", servererr.Meaning{Remedy: "if this happens often, raise max_connections, " +
+		"or the CONNECTION LIMIT of the user or the database"}},
 }
 
 var statementMeanings = []errorRow{
@@ -56,21 +64,30 @@ var statementMeanings = []errorRow{
 	{"40000 40001 40P01 55P03 55006 72000", "", contention},
 	{"XX000", "tuple concurrently", contention}, // two sessions have changed the catalog
 	// ON CONFLICT does not cover an index that REINDEX CONCURRENTLY is building, or has left behind.
-	{duplicateKey, "", servererr.Meaning{Kind: servererr.Contention,
-		Remedy: "if this goes on, {table} has an invalid index or a unique index of its own: leasehold doctor names it"}},
+	{duplicateKey, "", servererr.Meaning{
+		Kind:   servererr.Contention,
+		Remedy: "if this goes on, {table} has an invalid index or a unique index of its own: leasehold doctor names it",
+	}},
 
 	// These can be an outage or a configuration error.
 	{readOnly, "", notPrimary},
-	{"53100", "", servererr.TransientOr("the server may free some space soon", "its disk is full: delete something, or enlarge it")},
-	{"53400 54", "", servererr.TransientOr("the server may be catching up with its cleanup", "it has reached one of its limits: see its log")},
+	{"53100", "", servererr.TransientOr("the server may free some space soon",
+		"its disk is full: delete something, or enlarge it")},
+	{"53400 54", "", servererr.TransientOr("the server may be catching up with its cleanup",
+		"it has reached one of its limits: see its log")},
 
 	// Configuration errors.
-	{"42P01 3F000", "", servererr.Wrong("the table {table}, or its sequence, is missing: create it with leasehold schema --apply, or in Go with EnsureSchema")},
-	{"42501", "row-level security", servererr.Wrong("row-level security refuses a row: ALTER TABLE {table} DISABLE ROW LEVEL SECURITY")},
-	{"42501", "", servererr.Wrong("this user lacks a permission: let an administrator create {table} and grant what it needs, with the " +
+	{"42P01 3F000", "", servererr.Wrong("the table {table}, or its sequence, is missing: " +
+		"create it with leasehold schema --apply, or in Go with EnsureSchema")},
+	{"42501", "row-level security", servererr.Wrong(
+		"row-level security refuses a row: ALTER TABLE {table} DISABLE ROW LEVEL SECURITY")},
+	{"42501", "", servererr.Wrong("this user lacks a permission: " +
+		"let an administrator create {table} and grant what it needs, with the " +
 		"scripts of Schema and Grants (leasehold schema --grant ROLE --apply)")},
-	{"55000", "replica identity", servererr.Wrong("a publication needs the key of the table: ALTER TABLE {table} REPLICA IDENTITY DEFAULT")},
-	{"2200H", "", servererr.Wrong("the sequence of tokens has reached its limit: ALTER SEQUENCE … AS bigint NO MAXVALUE")},
+	{"55000", "replica identity", servererr.Wrong(
+		"a publication needs the key of the table: ALTER TABLE {table} REPLICA IDENTITY DEFAULT")},
+	{"2200H", "", servererr.Wrong(
+		"the sequence of tokens has reached its limit: ALTER SEQUENCE … AS bigint NO MAXVALUE")},
 	{"XX001 XX002", "", servererr.Wrong("the server has found damaged data: REINDEX TABLE {table}, and see its log")},
 	{"09 20 27 2D 2F 38 39 P0", "", notOurTable},       // from triggers
 	{"0A 21 22 23 40002 42 44 55000", "", notOurTable}, // from columns, constraints, rules and views
@@ -91,12 +108,16 @@ var (
 	loginRefused = servererr.Refused("the service that checks passwords may be down",
 		"the server has refused the login: check user, password, and the server's pg_hba.conf")
 	noDatabase     = servererr.Refused("the database may be being restored", "there is no such database on the server")
-	wrongParameter = servererr.Wrong("the server, or a pooler in front of it, does not accept a parameter of the connection string: remove that parameter")
-	wrongTLS       = servererr.Refused("the server may be getting a new certificate", "the server was reached, but the encrypted connection failed: "+
-		"check its certificate (sslrootcert, sslmode=verify-full), and whether the server has TLS at all (sslmode)")
-	notPrimary = servererr.TransientOr("the database may be failing over", "the server refuses changes: for a standby, name all nodes, "+
-		"postgres://USER@A,B,C/DATABASE; for a primary, check default_transaction_read_only; a program that only reads "+
-		"may add target_session_attrs=prefer-standby")
-	notOurTable = servererr.Wrong("the table {table} is not as the script of Schema creates it, or has constraints or triggers of " +
-		"its own, or the server is older than PostgreSQL 13: run EnsureSchema; if it reports nothing, please report this error")
+	wrongParameter = servererr.Wrong("the server, or a pooler in front of it, " +
+		"does not accept a parameter of the connection string: remove that parameter")
+	wrongTLS = servererr.Refused("the server may be getting a new certificate",
+		"the server was reached, but the encrypted connection failed: "+
+			"check its certificate (sslrootcert, sslmode=verify-full), and whether the server has TLS at all (sslmode)")
+	notPrimary = servererr.TransientOr("the database may be failing over",
+		"the server refuses changes: for a standby, name all nodes, postgres://USER@A,B,C/DATABASE; "+
+			"for a primary, check default_transaction_read_only; "+
+			"a program that only reads may add target_session_attrs=prefer-standby")
+	notOurTable = servererr.Wrong("the table {table} is not as the script of Schema creates it, " +
+		"or has constraints or triggers of its own, or the server is older than PostgreSQL 13: run EnsureSchema; " +
+		"if it reports nothing, please report this error")
 )

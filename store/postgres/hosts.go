@@ -45,8 +45,13 @@ func hostsOf(c *pgconn.Config) (all []host) {
 
 // useHost restricts a configuration to one of its hosts.
 func useHost(c *pgconn.Config, only host) {
-	chosen := slices.DeleteFunc(loginAttempts(c), func(a *pgconn.FallbackConfig) bool { return host{a.Host, a.Port} != only })
-	c.Host, c.Port, c.TLSConfig, c.Fallbacks = chosen[0].Host, chosen[0].Port, chosen[0].TLSConfig, chosen[1:]
+	chosen := slices.DeleteFunc(loginAttempts(c), func(a *pgconn.FallbackConfig) bool {
+		return host{a.Host, a.Port} != only
+	})
+	c.Host = chosen[0].Host
+	c.Port = chosen[0].Port
+	c.TLSConfig = chosen[0].TLSConfig
+	c.Fallbacks = chosen[1:]
 }
 
 // split returns a separate address for each host, or nil if there is only one host.
@@ -54,6 +59,7 @@ func (a *address) split() (each []address) {
 	if !severalHosts(a.config.ConnConfig) {
 		return nil
 	}
+
 	for _, h := range hostsOf(&a.config.ConnConfig.Config) {
 		one := *a
 		one.config = a.config.Copy()
@@ -66,12 +72,19 @@ func (a *address) split() (each []address) {
 // openEach implements [server.Primary.Hosts].
 func (s *Store) openEach(each []address) (nodes []server.Host) {
 	for _, at := range each {
-		at.config = at.config.Copy()                            // open changes the configuration, and the next call needs the original
-		if p, err := open(&at, 1, false, s.table); err == nil { // it cannot fail, because the store's own pool has the same settings
-			p.replica = true
-			n := node{p, s.sql.look}
-			nodes = append(nodes, server.Host{Node: n, Identify: n.Identify, Address: hostsOf(&at.config.ConnConfig.Config)[0].String()})
+		at.config = at.config.Copy() // open changes the configuration, and the next call needs the original
+		p, err := open(&at, 1, false, s.table)
+		if err != nil {
+			continue // this cannot happen, because the store's own pool has the same settings
 		}
+
+		p.replica = true
+		n := node{p, s.sql.look}
+		nodes = append(nodes, server.Host{
+			Node:     n,
+			Identify: n.Identify,
+			Address:  hostsOf(&at.config.ConnConfig.Config)[0].String(),
+		})
 	}
 	return nodes
 }
@@ -82,7 +95,9 @@ func (p *pool) checkServers(cfg *pgxpool.Config, at *address, dialer *net.Dialer
 	all := hostsOf(&cfg.ConnConfig.Config)
 	if len(all) > 1 {
 		p.hosts = hosts.New(hosts.Config{
-			Names: column(all, host.String), Dial: cfg.ConnConfig.DialFunc, Meaning: meaningOf,
+			Names:   column(all, host.String),
+			Dial:    cfg.ConnConfig.DialFunc,
+			Meaning: meaningOf,
 			Open: func(ctx context.Context, i int, dial hosts.Dial) (hosts.Session, error) {
 				c := cfg.ConnConfig.Config.Copy()
 				if err := at.readSecrets(ctx, c); err != nil {
@@ -93,28 +108,34 @@ func (p *pool) checkServers(cfg *pgxpool.Config, at *address, dialer *net.Dialer
 			},
 		})
 	}
+
 	var single hosts.Single
 	prepare := cfg.BeforeConnect
 	cfg.BeforeConnect = func(ctx context.Context, c *pgx.ConnConfig) error { // c is a copy for this login
 		if err := prepare(ctx, c); err != nil {
 			return err
 		}
+
 		if p.target.wantsStandby() {
 			c.AfterConnect = markForReading
 			return nil
 		}
+
 		if p.hosts == nil {
 			c.ValidateConnect = p.admitBy(single.Admit)
 			return nil
 		}
+
 		route, err := p.hosts.Choose(ctx)
 		if err != nil {
 			return err
 		}
+
 		useHost(&c.Config, all[route.Host])
 		c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 			return p.dial(ctx, dialer, route, network, address)
 		}
+
 		c.ValidateConnect = p.admitBy(route.Admit)
 		c.AfterConnect = func(_ context.Context, conn *pgconn.PgConn) error {
 			socketOf(conn).loggedIn()
@@ -132,6 +153,7 @@ func (p *pool) Acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	}
 
 	conn, err := p.Pool.Acquire(ctx)
+
 	//nolint:errorlint // the error of a scan wraps this type too, and must not start another scan
 	if _, failed := err.(*pgconn.ConnectError); failed && p.hosts != nil && !p.target.wantsStandby() {
 		p.hosts.Doubt()
@@ -178,25 +200,32 @@ func (p *pool) openForScan(ctx context.Context, c *pgconn.Config, dial hosts.Dia
 	c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		mu.Lock()
 		dialed = address
-		again, refusal := address == refused, n.Refusal
+		again := address == refused
+		refusal := n.Refusal
 		mu.Unlock()
+
 		if again { // the driver would try a standby again without TLS
 			return nil, refusal
 		}
 		return dial(ctx, network, address)
 	}
+
 	c.ValidateConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
 		found, err := p.describe(ctx, conn)
 		if err != nil {
 			return err
 		}
+
 		mu.Lock()
 		defer mu.Unlock()
-		if n = found; n.Refusal != nil {
+
+		n = found
+		if n.Refusal != nil {
 			refused = dialed
 		}
 		return n.Refusal
 	}
+
 	conn, err := pgconn.ConnectConfig(ctx, c)
 	switch {
 	case err != nil && n.Refusal != nil:
@@ -204,6 +233,7 @@ func (p *pool) openForScan(ctx context.Context, c *pgconn.Config, dial hosts.Dia
 	case err != nil:
 		return hosts.Session{}, singleLineError{err}
 	}
+
 	return hosts.Session{
 		Node:   n,
 		Commit: func(ctx context.Context) error { return p.testCommit(ctx, conn) },

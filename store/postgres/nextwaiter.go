@@ -13,14 +13,17 @@ func (s *Store) Queues() bool { return true }
 // missedNextWaiter reports whether a refused claim has learned nothing about its position in line, because another claim was
 // writing the next-waiter row.
 func (a *attempt) missedNextWaiter(c store.Claim) bool {
-	return c.Waits && (a.state == "held" || a.state == "reserved") && !a.next && a.again == nil
+	refused := a.state == "held" || a.state == "reserved"
+	knowsPosition := a.next || a.again != nil
+	return c.Waits && refused && !knowsPosition
 }
 
 // refusal returns the error of a refused claim, which says whether the claim is next and when it should poll again.
 func (a *attempt) refusal(c store.Claim) *store.HeldError {
 	refusal := &store.HeldError{Lease: a.lease, Reserved: a.state == "reserved", Next: a.next}
+	nextWithoutPause := a.next && a.again == nil
 	switch {
-	case !c.Waits || a.next && a.again == nil:
+	case !c.Waits, nextWithoutPause:
 	case refusal.Done():
 		refusal.Again = min(a.lease.Left, limits.LongestPause)
 	case a.again != nil:

@@ -19,7 +19,10 @@ type waiters[Conn any] struct {
 	login   func() (Conn, error) // may return an idle connection; must return when the pool is closed
 	release func(Conn)           // makes a connection idle
 
-	renewals, releases, reads, others waitList[Conn]
+	renewals waitList[Conn]
+	releases waitList[Conn]
+	reads    waitList[Conn]
+	others   waitList[Conn]
 
 	mu      sync.Mutex
 	closed  bool
@@ -35,7 +38,8 @@ type waitList[Conn any] struct {
 func newWaiters[Conn any](login func() (Conn, error), release func(Conn)) *waiters[Conn] {
 	one := semaphore.NewWeighted(1)
 	return &waiters[Conn]{
-		login: login, release: release,
+		login:   login,
+		release: release,
 		// Renewals are few, and must not wait behind logins that hang.
 		renewals: waitList[Conn]{semaphore.NewWeighted(poolSize), make(chan func(Conn))},
 		releases: waitList[Conn]{one, make(chan func(Conn))},
@@ -51,16 +55,22 @@ func (w *waiters[Conn]) wait(ctx context.Context, list waitList[Conn]) (Conn, er
 		conn Conn
 		err  error
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	own := make(chan result)
 	started := w.start(func() {
-		if list.logins.Acquire(ctx, 1) != nil {
+		if err := list.logins.Acquire(ctx, 1); err != nil {
 			return
 		}
+
 		done := sync.OnceFunc(func() { list.logins.Release(1) })
 		defer done()
-		defer time.AfterFunc(slowLogin, done).Stop()
+
+		slow := time.AfterFunc(slowLogin, done)
+		defer slow.Stop()
+
 		conn, err := w.login()
 		select {
 		case own <- result{conn, err}:
@@ -70,15 +80,18 @@ func (w *waiters[Conn]) wait(ctx context.Context, list waitList[Conn]) (Conn, er
 			}
 		}
 	})
+
 	var none Conn
 	if !started {
 		return none, errClosed
 	}
+
 	freed := make(chan Conn, 1)
 	hand := func(conn Conn) {
 		cancel() // before the login that has opened conn ends, or this call would start the next one for nobody
 		freed <- conn
 	}
+
 	select {
 	case list.calls <- hand:
 		return <-freed, nil
@@ -99,6 +112,7 @@ func (w *waiters[Conn]) give(conn Conn) {
 		default:
 		}
 	}
+
 	select { // it chooses at random, so a long queue of reads does not starve acquisitions
 	case hand := <-w.others.calls:
 		hand(conn)

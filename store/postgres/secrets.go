@@ -38,6 +38,7 @@ func (a *address) readSecrets(ctx context.Context, c *pgconn.Config) (err error)
 			}
 		}
 	}
+
 	if a.password != nil {
 		ctx, cancel := context.WithTimeout(ctx, loginLimit)
 		defer cancel()
@@ -65,15 +66,25 @@ func trustAs(used, now *tls.Config) {
 func (a *address) reread(ctx context.Context, c *pgconn.Config) *pgconn.Config {
 	file := func(key string) string { return cmp.Or(a.param(key), os.Getenv("PG"+strings.ToUpper(key))) }
 	passfile := pgpass.Path(a.param("passfile"))
-	if slices.ContainsFunc([]string{passfile, file("servicefile"), file("sslrootcert"), file("sslcert"), file("sslkey")}, secret.IsStream) {
+	files := []string{passfile, file("servicefile"), file("sslrootcert"), file("sslcert"), file("sslkey")}
+	if slices.ContainsFunc(files, secret.IsStream) {
 		return nil
 	}
+
 	text, remove := a.driverText()
 	defer remove()
+
 	fresh, err := pgconn.ParseConfig(text)
-	if err != nil || fresh.Host != c.Host || fresh.Port != c.Port || fresh.User != c.User || fresh.Database != c.Database {
+	if err != nil {
 		return nil
 	}
+
+	sameServer := fresh.Host == c.Host && fresh.Port == c.Port
+	sameLogin := fresh.User == c.User && fresh.Database == c.Database
+	if !sameServer || !sameLogin {
+		return nil
+	}
+
 	fresh.Password = pgpass.Password(ctx, passfile, fresh)
 	return fresh
 }
@@ -91,7 +102,9 @@ func (a *address) driverText() (text string, remove func()) {
 	if plain == "" {
 		return a.text, func() {}
 	}
-	text = a.text + " sslrootcert='" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(plain) + "'" // the last value of a key wins
+
+	quoted := "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(plain) + "'"
+	text = a.text + " sslrootcert=" + quoted // the last value of a key wins
 	if u, err := dialect.ParseURL(a.text); err == nil {
 		text = u.With("sslrootcert", plain).String()
 	}

@@ -16,9 +16,9 @@ import (
 // using it.
 type socket struct {
 	net.Conn
-	route    *hosts.Route // nil if the pool never leaves this host
-	loggedIn func()       // tells the route that the connection attempt is over
-	untie    func()
+	route       *hosts.Route // nil if the pool never leaves this host
+	loggedIn    func()       // tells the route that the connection attempt is over
+	stopClosing func()       // stops the pool and the route from closing the socket
 }
 
 // NetConn is for [dial.Readable].
@@ -26,7 +26,7 @@ func (s *socket) NetConn() net.Conn { return s.Conn }
 
 func (s *socket) Close() error {
 	s.loggedIn()
-	s.untie()
+	s.stopClosing()
 	return s.Conn.Close()
 }
 
@@ -45,7 +45,10 @@ func socketOf(conn *pgconn.PgConn) socket {
 func (p *pool) dial(ctx context.Context, dialer *net.Dialer, route *hosts.Route, network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer p.tie(route, cancel)()
+
+	stopCanceling := p.onCloseOrLeave(route, cancel)
+	defer stopCanceling()
+
 	loggedIn := sync.OnceFunc(route.Watch())
 	conn, err := dialer.DialContext(ctx, network, address)
 	if err != nil {
@@ -55,14 +58,17 @@ func (p *pool) dial(ctx context.Context, dialer *net.Dialer, route *hosts.Route,
 		}
 		return nil, err
 	}
-	return &socket{Conn: conn, route: route, loggedIn: loggedIn, untie: p.tie(route, func() { _ = conn.Close() })}, nil
+
+	stopClosing := p.onCloseOrLeave(route, func() { _ = conn.Close() })
+	return &socket{Conn: conn, route: route, loggedIn: loggedIn, stopClosing: stopClosing}, nil
 }
 
-// tie calls end when the pool is closed, or leaves the host.
-func (p *pool) tie(route *hosts.Route, end func()) (untie func()) {
-	ofPool, ofRoute := context.AfterFunc(p.life, end), route.OnLeave(end)
+// onCloseOrLeave calls end when the pool is closed, or leaves the host.
+func (p *pool) onCloseOrLeave(route *hosts.Route, end func()) (stop func()) {
+	stopOnClose := context.AfterFunc(p.life, end)
+	stopOnLeave := route.OnLeave(end)
 	return func() {
-		ofPool()
-		ofRoute()
+		stopOnClose()
+		stopOnLeave()
 	}
 }
