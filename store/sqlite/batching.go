@@ -16,9 +16,13 @@ type step func(*tx) (store.Result, error)
 type queue = batch.Queue[step, *store.Result]
 
 func (s *Store) newQueue(op string, d durability) *queue {
-	return &queue{Op: op, Slots: 1, Send: func(ctx context.Context, take func() []step) ([]*store.Result, error) {
-		return s.runSteps(ctx, op, d, take)
-	}}
+	return &queue{
+		Op:    op,
+		Slots: 1,
+		Send: func(ctx context.Context, take func() []step) ([]*store.Result, error) {
+			return s.runSteps(ctx, op, d, take)
+		},
+	}
 }
 
 // resume returns the result of a step that has shared a transaction with the steps of other calls. If one of them has
@@ -36,9 +40,10 @@ func resume(ctx context.Context, q *queue, do step, r *store.Result, err error) 
 
 // runSteps runs the waiting steps in one transaction. It takes them from the queue only once it has locked the file, so
 // that callers can join or leave until then.
-func (s *Store) runSteps(ctx context.Context, op string, d durability, take func() []step) (results []*store.Result, err error) {
+func (s *Store) runSteps(ctx context.Context, op string, d durability, take func() []step) ([]*store.Result, error) {
+	var results []*store.Result
 	stepFailed := false
-	err = s.use(ctx, op, func(c *conn) error {
+	err := s.use(ctx, op, func(c *conn) error {
 		err := s.transact(ctx, op, d, c, func(t *tx) error {
 			steps := take()
 			if len(steps) > 1 {
@@ -46,9 +51,11 @@ func (s *Store) runSteps(ctx context.Context, op string, d durability, take func
 				// the call did.
 				t.now = s.clock()
 			}
+
 			for _, do := range steps {
 				r, err := do(t)
-				if stepFailed = err != nil; stepFailed {
+				if err != nil {
+					stepFailed = true
 					return err
 				}
 				results = append(results, &r)
@@ -60,6 +67,7 @@ func (s *Store) runSteps(ctx context.Context, op string, d durability, take func
 		}
 		return err
 	})
+
 	if stepFailed && len(take()) > 1 {
 		return make([]*store.Result, len(take())), nil
 	}

@@ -47,9 +47,14 @@ func (c clock) warnings() []store.Finding {
 		"linux":  "let this program read /proc/sys/kernel/random/boot_id (with systemd, remove ProcSubset=pid)",
 		"darwin": "let this program read the sysctl kern.bootsessionuuid",
 	}[runtime.GOOS]
+
 	if !hasBootClock || c().bootID != "" {
 		return nil
 	}
-	return []store.Finding{{Check: "clock", Remedy: remedy,
-		Found: "the boot ID is hidden, so leases follow the wall clock, and setting it forward ends them early"}}
+
+	return []store.Finding{{
+		Check:  "clock",
+		Remedy: remedy,
+		Found:  "the boot ID is hidden, so leases follow the wall clock, and setting it forward ends them early",
+	}}
 }

@@ -27,11 +27,18 @@ type conn struct {
 	c    *sql.Conn
 	path string // without symbolic links, because SQLite keeps its other files beside the real file
 
-	begin, commit, rollback        *sql.Stmt
-	find, put, remove, bumpToken   *sql.Stmt
-	page, listRange, removeExpired *sql.Stmt
-	survey                         *sql.Stmt
-	prepared                       []*sql.Stmt // all of the above, for close
+	begin         *sql.Stmt
+	commit        *sql.Stmt
+	rollback      *sql.Stmt
+	find          *sql.Stmt
+	put           *sql.Stmt
+	remove        *sql.Stmt
+	bumpToken     *sql.Stmt
+	page          *sql.Stmt
+	listRange     *sql.Stmt
+	removeExpired *sql.Stmt
+	survey        *sql.Stmt
+	prepared      []*sql.Stmt // all of the above, for close
 
 	beside map[string]os.FileInfo // the -wal and -shm files that this connection uses
 	broken bool                   // an error has left the connection in an unknown state, so it must be closed
@@ -80,10 +87,12 @@ func dial(path string) (*conn, error) {
 	if resolved, err := filepath.EvalSymlinks(path); err == nil {
 		path = resolved
 	}
+
 	connector, err := driver.NewConnector(fileURI(path))
 	if err != nil {
 		return nil, err
 	}
+
 	db := sql.OpenDB(connector)
 	c, err := db.Conn(context.Background())
 	if err != nil {
@@ -127,6 +136,7 @@ func (c *conn) prepare() error {
 		*s.stmt = stmt
 		c.prepared = append(c.prepared, stmt)
 	}
+
 	c.beside = make(map[string]os.FileInfo)
 	for _, suffix := range []string{"-wal", "-shm"} {
 		info, err := os.Stat(c.path + suffix)
@@ -154,7 +164,13 @@ func (c *conn) exec(text string) error {
 // the same log.
 func (c *conn) stopFlushing() (resume func()) {
 	_ = c.exec(`PRAGMA synchronous = NORMAL`) // if it fails, commits are only slower
-	return func() { c.broken = c.broken || c.exec(`PRAGMA synchronous = FULL`) != nil }
+	return func() {
+		if c.broken {
+			return
+		}
+		err := c.exec(`PRAGMA synchronous = FULL`)
+		c.broken = err != nil
+	}
 }
 
 // close closes the connection, which rolls back an open transaction. It closes the statements first, because
@@ -164,7 +180,9 @@ func (c *conn) close() error {
 	for _, stmt := range c.prepared {
 		errs = append(errs, stmt.Close())
 	}
-	return errors.Join(append(errs, c.c.Close(), c.db.Close())...)
+	errs = append(errs, c.c.Close())
+	errs = append(errs, c.db.Close())
+	return errors.Join(errs...)
 }
 
 // rows runs a query and reads all its rows, so that no cursor stays open.
@@ -174,11 +192,13 @@ func rows(stmt *sql.Stmt, args ...any) ([]row, error) {
 		return nil, err
 	}
 	defer found.Close()
+
 	var list []row
 	for found.Next() {
 		var r row
-		if err := found.Scan(&r.name, &r.owner, &r.metadata, &r.token,
-			&r.acquired, &r.renewed, &r.expires.wall, &r.expires.bootID, &r.expires.boot); err != nil {
+		err := found.Scan(&r.name, &r.owner, &r.metadata, &r.token,
+			&r.acquired, &r.renewed, &r.expires.wall, &r.expires.bootID, &r.expires.boot)
+		if err != nil {
 			return nil, err
 		}
 		list = append(list, r)
@@ -198,6 +218,7 @@ func texts(ctx context.Context, q querier, query string, args ...any) (list []st
 		return nil, err
 	}
 	defer found.Close()
+
 	for found.Next() {
 		var text string
 		if err := found.Scan(&text); err != nil {
@@ -247,29 +268,39 @@ func (t *tx) token() (int64, error) {
 
 // row is a row of the table leases.
 type row struct {
-	name, owner string
-	metadata    sql.NullString
-	token       int64
+	name     string
+	owner    string
+	metadata sql.NullString
+	token    int64
 
-	acquired, renewed int64 // wall clock, only for display
-	expires           reading
+	acquired int64 // wall clock, only for display
+	renewed  int64 // wall clock, only for display
+	expires  reading
 }
 
 func (r *row) left(now reading) time.Duration { return r.expires.sub(now) }
 
 // newRow returns the row for a lease that expires l.Left after now. old is the row that it replaces, or nil.
 func newRow(l store.Lease, old *row, now reading) *row {
-	r := &row{name: l.Name, owner: l.Owner, metadata: text(l.Metadata), acquired: l.Acquired.UnixNano(), renewed: l.Renewed.UnixNano()}
+	r := &row{
+		name:     l.Name,
+		owner:    l.Owner,
+		metadata: text(l.Metadata),
+		acquired: l.Acquired.UnixNano(),
+		renewed:  l.Renewed.UnixNano(),
+	}
+
 	if old != nil {
 		r.expires = old.expires
 	}
-	r.lasts(l.Left, now)
+
+	r.expireIn(l.Left, now)
 	return r
 }
 
-// lasts makes the row expire left after now. If it already does, the stored expiry is kept. Recomputing it would shift
-// its wall clock time slightly, because the two clocks do not run at exactly the same speed.
-func (r *row) lasts(left time.Duration, now reading) {
+// expireIn makes the row expire left after now. If it already does, the stored expiry is kept. Recomputing it would
+// shift its wall clock time slightly, because the two clocks do not run at exactly the same speed.
+func (r *row) expireIn(left time.Duration, now reading) {
 	if r.left(now) != left {
 		r.expires = now.add(left)
 	}
@@ -281,6 +312,7 @@ func (r *row) lease(now reading) store.Lease {
 	if r == nil {
 		return store.Lease{}
 	}
+
 	return store.Lease{
 		Name:     r.name,
 		Owner:    r.owner,

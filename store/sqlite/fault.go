@@ -38,25 +38,40 @@ func rejectedRow(err error) bool { return code(err) == lib.SQLITE_CONSTRAINT }
 // fault gives an error its class. It is for errors before the COMMIT, after which nothing of the operation was or will
 // be applied.
 func (s *Store) fault(op string, err error) error {
-	for _, class := range []error{nil, store.ErrMisconfigured, store.ErrInvalid, store.ErrUnavailable} {
+	if err == nil {
+		return nil
+	}
+
+	for _, class := range []error{store.ErrMisconfigured, store.ErrInvalid, store.ErrUnavailable} {
 		if errors.Is(err, class) {
 			return err
 		}
 	}
+
 	switch code(err) {
 	case lib.SQLITE_CANTOPEN:
-		return &store.MisconfiguredError{Remedy: "cannot open " + s.path + ", or a file beside it: " + needsAccess +
-			", and the path must be shorter than 500 bytes", Err: err}
+		return &store.MisconfiguredError{
+			Remedy: "cannot open " + s.path + ", or a file beside it: " + needsAccess +
+				", and the path must be shorter than 500 bytes",
+			Err: err,
+		}
 	case lib.SQLITE_READONLY, lib.SQLITE_PERM, lib.SQLITE_AUTH:
 		return &store.MisconfiguredError{Remedy: "cannot write to " + s.path + ": " + needsAccess, Err: err}
 	case lib.SQLITE_NOTADB:
 		return &store.MisconfiguredError{Remedy: s.path + " is not an SQLite database: name another path", Err: err}
 	case lib.SQLITE_CORRUPT, lib.SQLITE_FORMAT:
-		return &store.MisconfiguredError{Remedy: s.path + " is damaged: stop every program that uses it, and move it away", Err: err}
+		return &store.MisconfiguredError{
+			Remedy: s.path + " is damaged: stop every program that uses it, and move it away",
+			Err:    err,
+		}
 	case lib.SQLITE_ERROR, lib.SQLITE_SCHEMA, lib.SQLITE_CONSTRAINT, lib.SQLITE_MISMATCH:
-		return &store.MisconfiguredError{Remedy: "the tables in " + s.path +
-			" are not as they were created: stop every program that uses it, and move it away", Err: err}
+		return &store.MisconfiguredError{
+			Remedy: "the tables in " + s.path +
+				" are not as they were created: stop every program that uses it, and move it away",
+			Err: err,
+		}
 	}
+
 	return &store.UnavailableError{Op: op, Err: s.explain(err)}
 }
 

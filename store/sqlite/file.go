@@ -21,6 +21,7 @@ var creating sync.Mutex
 func createFile(path string) (os.FileInfo, error) {
 	creating.Lock()
 	defer creating.Unlock()
+
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	switch {
 	case err == nil:
@@ -30,10 +31,14 @@ func createFile(path string) (os.FileInfo, error) {
 	case !errors.Is(err, fs.ErrExist) && !errors.Is(err, syscall.EISDIR): // Windows returns EISDIR for a directory
 		return nil, fileError(path, err)
 	}
+
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, &store.MisconfiguredError{Remedy: path + " is a symbolic link to a file that does not exist: create that, or remove the link", Err: err}
+		return nil, &store.MisconfiguredError{
+			Remedy: path + " is a symbolic link to a file that does not exist: create that, or remove the link",
+			Err:    err,
+		}
 	case err != nil:
 		return nil, fileError(path, err)
 	case info.IsDir():
@@ -51,14 +56,17 @@ func fileError(path string, err error) error {
 			return &store.UnavailableError{Op: "open", Err: err}
 		}
 	}
+
 	dir := filepath.Dir(path)
 	remedy := "cannot create " + path + ": name another path"
-	switch _, missing := os.Stat(dir); {
-	case errors.Is(err, fs.ErrNotExist) && missing != nil: // Windows has the same error for other bad paths
+	_, dirErr := os.Stat(dir)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && dirErr != nil: // Windows has the same error for other bad paths
 		remedy = "the directory " + dir + " does not exist: create it"
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
 		remedy = "cannot create " + path + ": " + needsAccess
 	}
+
 	return &store.MisconfiguredError{Remedy: remedy, Err: err}
 }
 
@@ -71,10 +79,15 @@ func (s *Store) sameFiles(c *conn) error {
 	if err := sameFile(s.path, s.file); err != nil {
 		return err
 	}
+
 	if err := accessible(s.path); err != nil {
 		// The open descriptors would still work, but someone has revoked this user's access to the file.
-		return &store.MisconfiguredError{Remedy: "the file " + s.path + " is no longer accessible: " + needsAccess, Err: err}
+		return &store.MisconfiguredError{
+			Remedy: "the file " + s.path + " is no longer accessible: " + needsAccess,
+			Err:    err,
+		}
 	}
+
 	for path, opened := range c.beside {
 		if err := sameFile(path, opened); err != nil {
 			return err
@@ -95,6 +108,10 @@ func sameFile(path string, opened os.FileInfo) error {
 		}
 		err = errReplaced
 	}
-	return &store.MisconfiguredError{Remedy: "the file " + path +
-		" was deleted or replaced while it was in use, so leases may have been given away twice: restart every program that uses it", Err: err}
+
+	return &store.MisconfiguredError{
+		Remedy: "the file " + path + " was deleted or replaced while it was in use, " +
+			"so leases may have been given away twice: restart every program that uses it",
+		Err: err,
+	}
 }

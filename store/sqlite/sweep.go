@@ -11,7 +11,10 @@ import (
 const sweepReads = 4 * sweep.Rows
 
 // nameRange is the range of names that are greater than after and at most last.
-type nameRange struct{ after, last string }
+type nameRange struct {
+	after string
+	last  string
+}
 
 const afterAllNames = "\xff" // UTF-8 has no such byte
 
@@ -24,11 +27,15 @@ func (s *Store) sweep(c *conn) {
 	}
 
 	now := s.clock()
-	if since := now.sub(s.swept); len(s.unswept) == 0 && (since < 0 || since >= sweep.Every) {
+	since := now.sub(s.swept)
+	due := since < 0 || since >= sweep.Every
+	if due && len(s.unswept) == 0 {
 		// Start at the name that was just claimed and wrap around. Many processes take only one lock, and if they all
 		// started at the beginning, the end of a large table would never be swept.
-		s.swept, s.unswept = now, []nameRange{{s.claimed, afterAllNames}, {"", s.claimed}}
+		s.swept = now
+		s.unswept = []nameRange{{s.claimed, afterAllNames}, {"", s.claimed}}
 	}
+
 	names, err := s.nextExpired(c, now)
 	if err != nil || len(names) == 0 {
 		return // nothing to write, so no need to wait for the disk
@@ -36,6 +43,7 @@ func (s *Store) sweep(c *conn) {
 	if err := run(c.begin); err != nil {
 		return
 	}
+
 	_ = s.finish("sweep", c, func(t *tx) error {
 		for _, name := range names {
 			// The name may have been acquired since the scan, so check the expiry again now that the file is locked.
@@ -52,18 +60,22 @@ func (s *Store) sweep(c *conn) {
 func (s *Store) nextExpired(c *conn, now reading) (names []string, _ error) {
 	read := 0
 	for len(s.unswept) > 0 {
-		rest, enough := &s.unswept[0], false
+		rest := &s.unswept[0]
+		enough := false
 		err := c.visit(*rest, now, func(name string, expired bool) bool {
 			if expired {
 				names = append(names, name)
 			}
 			read++
-			rest.after, enough = name, read == sweepReads || len(names) == sweep.Rows
+			rest.after = name
+			enough = read == sweepReads || len(names) == sweep.Rows
 			return !enough
 		})
+
 		if enough {
 			break
 		}
+
 		s.unswept = s.unswept[1:]
 		if err != nil {
 			return nil, err
@@ -79,11 +91,15 @@ func (c *conn) visit(r nameRange, now reading, f func(name string, expired bool)
 		return err
 	}
 	defer found.Close()
+
 	var name string
 	var expired bool
 	for found.Next() {
-		if err := found.Scan(&name, &expired); err != nil || !f(name, expired) {
+		if err := found.Scan(&name, &expired); err != nil {
 			return err
+		}
+		if !f(name, expired) {
+			return nil
 		}
 	}
 	return found.Err()

@@ -21,7 +21,9 @@ func diskOf(path string) (d disk, ok bool) {
 	if err := unix.Statfs(path, &s); err != nil {
 		return d, false
 	}
-	d.name, d.free = unix.ByteSliceToString(s.Fstypename[:]), s.Bavail*uint64(s.Bsize)
+
+	d.name = unix.ByteSliceToString(s.Fstypename[:])
+	d.free = s.Bavail * uint64(s.Bsize)
 	switch {
 	case strings.Contains(d.name, "fuse"): // a FUSE mount can claim to be local even if it is not
 		d.reach = unknown

@@ -24,11 +24,13 @@ func (s *Store) whenFree(ctx context.Context, op string, c *conn, statement func
 		if err == nil {
 			return nil
 		}
+
 		if !busy(err) {
 			c.broken = true
 			return s.fault(op, err)
 		}
-		s.met = time.Now()
+
+		s.lastBusy = time.Now()
 		if err := s.sleep(ctx, op, backoff.Jitter(busyBackoff.Delay(n)), err); err != nil {
 			return err
 		}
@@ -39,8 +41,10 @@ func (s *Store) whenFree(ctx context.Context, op string, c *conn, statement func
 // ran its transactions back to back could lock the others out for seconds.
 func (s *Store) giveWay(ctx context.Context, op string) error {
 	now := time.Now()
-	if room := s.left.Add(busyBackoff.Max).Sub(now); room > 0 && now.Sub(s.met) < courtesy {
-		return s.sleep(ctx, op, room, nil)
+	contended := now.Sub(s.lastBusy) < courtesy
+	gap := s.lastTxEnd.Add(busyBackoff.Max).Sub(now)
+	if contended && gap > 0 {
+		return s.sleep(ctx, op, gap, nil)
 	}
 	return nil
 }
@@ -49,6 +53,7 @@ func (s *Store) giveWay(ctx context.Context, op string) error {
 func (s *Store) sleep(ctx context.Context, op string, d time.Duration, waitingFor error) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
+
 	select {
 	case <-timer.C:
 		return nil

@@ -115,7 +115,7 @@ func TestWaitEndsSoon(t *testing.T) {
 // pauses wait for each other for up to two seconds; with it, for about 50 ms.
 func TestGiveWay(t *testing.T) {
 	s := openStore(t, newPath(t), systemClock())
-	s.met = time.Now().Add(time.Hour) // as if other processes used the file all the time
+	s.lastBusy = time.Now().Add(time.Hour) // as if other processes used the file all the time
 	began := time.Now()
 	for range 20 {
 		c := claim("job", time.Hour)
