@@ -181,7 +181,11 @@ func (m *model) taken(l *modelLease) {
 		}
 		half := l.failed.left / 2
 		waited := m.now - l.failedAt
-		m.check(waited >= min(l.failed.after+backoff/2, half), "retried too early, after %v; back-off %v", waited, backoff)
+		earliest := l.failed.after + backoff/2
+		if earliest > half {
+			earliest = half / 2 // so that the last retries of several leases can share a call
+		}
+		m.check(waited >= earliest, "retried too early, after %v; back-off %v", waited, backoff)
 		m.check(waited <= min(l.failed.after+backoff, half)+rounding, "retried too late, after %v; back-off %v, half of the time left %v", waited, backoff, half)
 	}
 	l.flying, l.resting = true, false

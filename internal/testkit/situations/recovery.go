@@ -17,7 +17,7 @@ const (
 const (
 	// maxAttempts is how often a process may try to connect in one second, apart from its reads. While a store has no
 	// connection at all, each read makes one attempt.
-	maxAttempts = 40
+	maxAttempts = 60
 
 	// maxRoundTrips is what a starter may need in one second. It needs far more if it renews its locks one by one.
 	maxRoundTrips = 50
