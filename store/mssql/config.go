@@ -41,10 +41,10 @@ type Config struct {
 	// order mark and line breaks around the password are ignored.
 	PasswordFile string
 
-	// MaxConns is the maximum number of connections to the primary. The default is 48. A third of them is reserved for
-	// renewals, and at least one if MaxConns is 2 or more. While an old connection is being replaced, there is one
-	// more. With [New], MaxConns limits the store's share of the application's pool. Connections to Replicas are not
-	// counted.
+	// MaxConns is the maximum number of connections to the primary. The default is 48, and the recommended minimum is
+	// 10. A third of them is reserved for renewals, and at least one if MaxConns is 2 or more. While an old connection
+	// is being replaced, there is one more. With [New], MaxConns limits the store's share of the application's pool.
+	// Connections to Replicas are not counted.
 	MaxConns int
 
 	// Connector creates the driver's connector from a connection string. It is called once to validate the string, and

@@ -17,9 +17,10 @@ type Config struct {
 	Schema string // the database that holds the table; the default is the database in the connection string
 	Table  string // the default is "leasehold_leases"; a second table has this name with the suffix "_tokens"
 
-	// MaxConns limits the number of connections to the primary. The default is 48. A quiet process uses one, and keeps
-	// a spare one while it holds a lock that it has renewed. The pool grows when the process is busy, and by about one
-	// connection when the server stalls. A surplus is closed within about ten seconds.
+	// MaxConns limits the number of connections to the primary. The default is 48, and the recommended minimum is 10. A
+	// quiet process uses one, and keeps a spare one while it holds a lock that it has renewed. The pool grows when the
+	// process is busy, and by one connection in a short stall, or by about ten in a long one. A surplus is closed
+	// within about ten seconds.
 	MaxConns int
 
 	// Replicas holds a connection string for each node that can become the primary, including the current primary. If

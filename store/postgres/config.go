@@ -37,9 +37,9 @@ type Config struct {
 	// password is used. A byte order mark, and line breaks around the password, are ignored.
 	PasswordFile string
 
-	// MaxConns limits the connections that [Open] keeps to the primary. The default is 25. If it is 3 or more, one
-	// connection is reserved for notifications; otherwise waiters poll. If it is below 5, a row that another session
-	// has locked can delay other locks. Connections to Replicas do not count, and [New] ignores the field.
+	// MaxConns limits the connections that [Open] keeps to the primary. The default is 25, and the recommended minimum
+	// is 10. If it is 3 or more, one connection is reserved for notifications; otherwise waiters poll. Connections to
+	// Replicas do not count, and [New] ignores the field.
 	MaxConns int
 }
 

@@ -18,9 +18,9 @@
 // A service should use [Open], which creates a separate pool of at most 25 connections, or [Config.MaxConns]. Held
 // locks have priority in that pool: renewals may use all connections, releases all but one, and other calls half.
 //
-// A quiet process uses one connection, and a second one while it listens for a release. The pool grows when the process
-// is busy, and by about one connection when the server stalls. A surplus is closed within about ten seconds, and the last
-// connection after three to four idle minutes.
+// A quiet process uses one connection, and a second one while it listens for a release. The pool grows when the
+// process is busy, and by one connection in a short stall, or by about ten in a long one. A surplus is closed within
+// about ten seconds, and the last connection after three to four idle minutes.
 //
 // [New] uses the application's pool, and does not change its settings. That has several drawbacks:
 //
