@@ -13,8 +13,8 @@ import (
 	"github.com/aaravsoft/leasehold/store/internal/budget"
 )
 
-// variant holds the differences between SQL Server and Babelfish. The zero value is safe to use as long as the server
-// is not known.
+// variant holds the differences between SQL Server and Babelfish. The zero value stands for a server that is not known
+// yet, so it relies neither on escape sequences in JSON nor on prepared batches.
 type variant struct {
 	releaseManySQL string
 	planSQL        string // is prepended to each batched statement
@@ -27,6 +27,7 @@ type variant struct {
 // variantSQL is the expression whose value is passed to [variantOf].
 const variantSQL = `CAST(SERVERPROPERTY('Babelfish') AS NVARCHAR(10))`
 
+// variantOf returns the variant of a server on which [variantSQL] has the given value. The value "1" means Babelfish.
 func variantOf(property string) variant {
 	if property == "1" {
 		return variant{
@@ -203,6 +204,8 @@ func (p *pool) shorten(ctx context.Context, conn *sql.Conn, batch string, args [
 	return batch, nil
 }
 
+// shorten counts one use of a SQL batch, and prepares the batch on its second use. It returns the statement that
+// executes the prepared batch, or the batch itself if it is not prepared.
 func (known usages) shorten(ctx context.Context, conn *sql.Conn, batch string, args []any) (string, error) {
 	u := known[batch]
 	if u.execute != "" {
@@ -222,7 +225,8 @@ func (known usages) shorten(ctx context.Context, conn *sql.Conn, batch string, a
 	return cmp.Or(u.execute, batch), err
 }
 
-// prepareBatch returns a statement that runs the batch with arguments like these.
+// prepareBatch prepares a SQL batch on the connection, and returns the statement that executes it. Only the number and
+// the types of args matter.
 func prepareBatch(ctx context.Context, conn *sql.Conn, batch string, args []any) (execute string, _ error) {
 	names := make([]string, len(args))
 	declarations := make([]string, len(args))

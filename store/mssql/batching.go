@@ -38,17 +38,19 @@ func newOperations(p *pool, sql *statements) operations {
 	return o
 }
 
-// newOperation returns an operation for requests of type R. claim returns the strings of a request as a claim. one
-// builds the statement for a single request, and many builds the batched statement, which needs the collation of the
-// names.
+// newOperation returns an operation that combines concurrent requests of type R into batches, and gives each request a
+// response of type A. op names the operation in errors.
+//
+// The function claimOf returns the name, the owner and the other strings of a request, as a claim. The function one
+// builds the statement for a single request, and many builds the statement for several.
 func newOperation[R, A any](p *pool, op string, priority budget.Priority,
-	claim func(R) store.Claim, one func(R) sqlpool.Exchange[A], many func(*batches, []R) sqlpool.Exchange[A],
+	claimOf func(R) store.Claim, one func(R) sqlpool.Exchange[A], many func(*batches, []R) sqlpool.Exchange[A],
 ) *sqlpool.Operation[R, A] {
 	return sqlpool.NewOperation(p.Pool, sqlpool.Statements[R, A]{
 		Op:       op,
 		Priority: priority,
 		One:      one,
-		Name:     func(r R) string { return claim(r).Name },
+		Name:     func(r R) string { return claimOf(r).Name },
 		Many:     func(requests []R) sqlpool.Exchange[A] { return many(p.batches.Load(), requests) },
 		Prepare: func(ctx context.Context) error {
 			_, err := p.texts(ctx, priority)
@@ -60,7 +62,7 @@ func newOperation[R, A any](p *pool, op string, priority budget.Priority,
 			if lone && p.batches.Load() == nil {
 				return true
 			}
-			return !p.fitsJSON(claim(r))
+			return !p.fitsJSON(claimOf(r))
 		},
 	})
 }

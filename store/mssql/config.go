@@ -59,6 +59,7 @@ type table struct {
 	name   string
 }
 
+// table returns the configured schema and table names, or their defaults. It fails if either name is invalid.
 func (c Config) table() (table, error) {
 	t := table{schema: cmp.Or(strings.Clone(c.Schema), "lease"), name: cmp.Or(strings.Clone(c.Table), "Leases")}
 	return t, errors.Join(checkIdentifier("schema", t.schema), checkIdentifier("table", t.name))
@@ -66,7 +67,8 @@ func (c Config) table() (table, error) {
 
 const maxIdentifier = 128 // UTF-16 units, as in sysname
 
-// checkIdentifier accepts any text that can be a quoted identifier of SQL Server.
+// checkIdentifier returns an error if s cannot be a quoted identifier of SQL Server. The parameter what says which kind
+// of object s names, such as "table".
 func checkIdentifier(what, s string) error {
 	var problem string
 	switch {

@@ -52,7 +52,7 @@ func newConnector(base driver.Connector, login func(context.Context, *sockets) (
 	return &connector{login: login, base: base, dialer: dial.Dialer(), dialLimit: dialLimit, readLimit: readLimit}
 }
 
-// limitBy applies the timeouts that a connection string sets.
+// limitBy applies the timeouts that a connection string sets, and returns c.
 func (c *connector) limitBy(config msdsn.Config) *connector {
 	c.readLimit = cmp.Or(config.ConnTimeout, c.readLimit)
 	if config.Parameters[msdsn.DialTimeout] != "" {
@@ -141,7 +141,7 @@ func (r *registry[T]) all() []T {
 
 // open creates a pool for a connection string.
 func (a *address) open(t table, cfg sqlpool.Config) *pool {
-	var worked atomic.Bool // a login has succeeded, so the string needs no hints
+	var worked atomic.Bool // a login has succeeded, so errors need no hint about the connection string
 	login := func(ctx context.Context, s *sockets) (driver.Conn, error) {
 		c, err := a.connector(ctx)
 		if err != nil {
@@ -163,9 +163,10 @@ func (a *address) open(t table, cfg sqlpool.Config) *pool {
 	return newPool(own, t, cfg)
 }
 
-// connect wraps a connector that the application has provided.
+// connect wraps a connector that the application has provided, so that its logins can be canceled. It opens no
+// connection yet.
 func connect(base *mssqldb.Connector) *connector {
-	var hello sync.Mutex
+	var hello sync.Mutex // protects the TLS configuration that the logins share; see [sockets.hello]
 	own := newConnector(base, func(ctx context.Context, s *sockets) (driver.Conn, error) {
 		s.hello = &hello
 		c := *base

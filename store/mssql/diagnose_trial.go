@@ -14,8 +14,11 @@ import (
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
 )
 
-// tryLocks sends every statement of the store. Besides the steps that all stores share, it has one for each statement
-// that they do not reach, or whose errors the store ignores.
+// tryLocks runs the trial, the part of a diagnosis that tests the store's statements by locking scratch names. The
+// diagnosis started at the time began.
+//
+// Package doctor has the steps that all stores share. The steps added here cover the statements that the shared steps
+// never send, and the statements whose errors the store normally ignores.
 func (s *Store) tryLocks(ctx context.Context, began time.Time) []store.Finding {
 	if _, err := s.pool.texts(ctx, budget.Ordinary); err != nil {
 		return []store.Finding{servererr.FailedCheck("locks", err)}
@@ -41,7 +44,10 @@ func (s *Store) tryLocks(ctx context.Context, began time.Time) []store.Finding {
 	}.Run(ctx)
 }
 
-// inTx implements [doctor.Target.InTx]. The application's sessions may default to SNAPSHOT, which DoTx overrides.
+// inTx implements [doctor.Target.InTx]. It calls f in a transaction, which it then rolls back.
+//
+// If the session defaults to SNAPSHOT isolation, [Store.Fence] refuses that transaction. DoTx would still work, because
+// it overrides the default, so the error is marked to say only that the fence could not be tested.
 func (s *Store) inTx(ctx context.Context, f func(tx any) error) error {
 	err := s.pool.InTx(ctx, f)
 	if errors.Is(err, errSnapshot) {
@@ -50,7 +56,8 @@ func (s *Store) inTx(ctx context.Context, f func(tx any) error) error {
 	return err
 }
 
-// diagnoseHints reports whether the server has rejected a hint since the rejection earlier, which may be nil.
+// diagnoseHints reports whether the server has rejected a query hint during [Store.tryLocks]. The parameter earlier is
+// the value that s.pool.rejectedHint had beforehand, and may be nil.
 func (s *Store) diagnoseHints(earlier *error) store.Finding {
 	f := store.Finding{Check: "hints", Found: "the server has rejected none"}
 	if err := s.pool.rejectedHint.Load(); err != earlier {
@@ -61,8 +68,9 @@ func (s *Store) diagnoseHints(earlier *error) store.Finding {
 	return f
 }
 
-// forTrial returns a store on the same connections that does not sweep, and has not given up on any hints yet. It
-// starts no goroutines, and must not be closed.
+// forTrial returns a store for [Store.tryLocks] that uses the operations o and the connections of s. The new store does
+// not sweep expired rows, and tries query hints even if s has given up on them. It starts no goroutines, and must not
+// be closed.
 func (s *Store) forTrial(o operations) *Store {
 	t := &Store{pool: s.pool, table: s.table, sql: s.sql, server: s.server, operations: o}
 	t.onlyBatches = true
@@ -70,6 +78,8 @@ func (s *Store) forTrial(o operations) *Store {
 	return t
 }
 
+// alwaysBatched returns copies of the operations that send their batched statement even for a single claim, so that a
+// diagnosis can test those statements.
 func (o operations) alwaysBatched() operations {
 	return operations{
 		inserts:          o.inserts.AlwaysBatched(rejectsHints),
@@ -82,6 +92,8 @@ func (o operations) alwaysBatched() operations {
 	}
 }
 
+// tryNextWaiter checks that one waiter can write a next-waiter row, which says who is next in line, and that a second
+// waiter can record the time of its next poll in that row.
 func tryNextWaiter(ctx context.Context, scratch *doctor.Scratch) error {
 	s := scratch.Store.(*Store)
 	next := scratch.Claim()
@@ -110,6 +122,7 @@ func tryNextWaiter(ctx context.Context, scratch *doctor.Scratch) error {
 	return nil
 }
 
+// tryPolling checks that [Store.freeNames] finds a free name, both on its own and in a batch with a held name.
 func (s *Store) tryPolling(ctx context.Context, scratch *doctor.Scratch) error {
 	if _, err := scratch.Grant(ctx, scratch.Claim()); err != nil {
 		return err
@@ -128,6 +141,8 @@ func (s *Store) tryPolling(ctx context.Context, scratch *doctor.Scratch) error {
 	return nil
 }
 
+// tryConfirmation checks that [pool.Look], the query that confirms locks on replicas, finds a lock for its holder and
+// not for another owner.
 func (s *Store) tryConfirmation(ctx context.Context, scratch *doctor.Scratch) error {
 	grant, err := scratch.Grant(ctx, scratch.Claim())
 	if err != nil {
@@ -148,7 +163,8 @@ func (s *Store) tryConfirmation(ctx context.Context, scratch *doctor.Scratch) er
 	return nil
 }
 
-// tryScans sends the statements that are not limited to given names. The sweep may delete no row.
+// tryScans checks that the server accepts the statements that list all locks and that delete expired rows. The second
+// statement gets a limit of 0 rows, so it deletes nothing.
 func (s *Store) tryScans(ctx context.Context, _ *doctor.Scratch) error {
 	// A lock timeout means that the statement runs, and has met a row that the application has fenced.
 	if _, _, err := s.page(ctx, "", ""); err != nil && !timedOut(err) {

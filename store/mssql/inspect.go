@@ -49,6 +49,7 @@ func (s *Store) Break(ctx context.Context, name, owner string) (store.Lease, err
 	return inspect.Break(ctx, name, owner, s.breakRow)
 }
 
+// get returns the row of a name even if it has expired, or the zero Lease if there is no row.
 func (s *Store) get(ctx context.Context, name string) (store.Lease, error) {
 	query := sqlpool.Call{Op: "get", Cancel: true, SQL: s.sql.get.within(longestWait), Args: []any{nvarchar(name)}}
 	row, err := s.queryRow(ctx, query)
@@ -89,9 +90,11 @@ func (s *Store) allRows(ctx context.Context, prefix string) iter.Seq2[store.Leas
 	}
 }
 
-// settledBefore returns a bound such that every name that the server returns after this one is at least the bound in
-// byte order. The server compares UTF-16 units and pads with spaces. That order differs from byte order only from the
-// first control character or surrogate pair onward.
+// settledBefore returns a lower bound, in byte order, for all names that the server sorts after name. A row below that
+// bound is settled, which means that no later row can belong before it.
+//
+// The server compares UTF-16 units and pads with spaces. That order differs from byte order only from the first control
+// character or surrogate pair onward.
 func settledBefore(name string) string {
 	if i := strings.IndexFunc(name, func(r rune) bool { return r < ' ' || r > 0xFFFF }); i >= 0 {
 		name = name[:i]
@@ -99,11 +102,12 @@ func settledBefore(name string) string {
 	return strings.TrimRight(name, " ")
 }
 
-// page is an [inspect.Pager], in the server's order.
+// page is an [inspect.Pager]. It reads up to 500 rows whose names follow after, in the server's order. It always
+// reports that more rows may follow, and leaves it to the caller to stop at an empty page.
 func (s *Store) page(ctx context.Context, prefix, after string) (page []store.Lease, more bool, err error) {
 	statement := s.sql.list
 	args := []any{nvarchar(after), nvarchar(prefix)}
-	if low, high, ok := around(prefix); ok {
+	if low, high, ok := prefixBounds(prefix); ok {
 		statement = s.table.text(rangeSQL)
 		args = []any{nvarchar(cmp.Or(after, low)), nvarchar(high)}
 	}
@@ -120,11 +124,13 @@ func (s *Store) page(ctx context.Context, prefix, after string) (page []store.Le
 	return page, true, err
 }
 
-// around returns two strings between which the server sorts all names with the given prefix. The prefix itself is not a
-// lower bound, because the server pads it with spaces, and so sorts "a\t" before "a". Instead, both bounds differ from
-// the prefix in its last character whose two neighbors are ordinary characters. For example, the bounds for "job" are
-// "joa\uFFFD" and "joc". If there is no such character, ok is false.
-func around(prefix string) (low, high string, ok bool) {
+// prefixBounds returns two strings between which the server sorts all names with the given prefix. For example, the
+// bounds for "job" are "joa\uFFFD" and "joc". The prefix itself is not a lower bound, because the server pads it with
+// spaces, and so sorts "a\t" before "a".
+//
+// The bounds replace one character of the prefix with the previous and the next code point. They use the last character
+// for which both code points lie above the space and below the surrogates. If there is none, ok is false.
+func prefixBounds(prefix string) (low, high string, ok bool) {
 	const (
 		firstSurrogate = 0xD800
 		longestName    = 200 // in UTF-16 units
@@ -145,6 +151,8 @@ func around(prefix string) (low, high string, ok bool) {
 	return low, high, ok
 }
 
+// breakRow takes a live lease away from the claim's owner, or deletes the row if [Store.Finish] has left it. It returns
+// the row, or the zero Lease if the owner has no live row.
 func (s *Store) breakRow(ctx context.Context, c store.Claim) (store.Lease, error) {
 	if store.IsFinished(c.Owner) {
 		return s.reopen(ctx, c)
@@ -159,7 +167,8 @@ func (s *Store) breakRow(ctx context.Context, c store.Claim) (store.Lease, error
 	return row.lease, err
 }
 
-// reopen ends a minimum hold or a pause early, by deleting the finished row.
+// reopen deletes a row that keeps a name locked although nobody is working, as during a minimum hold (see
+// [store.Finisher]) or the pause of a job. It returns the deleted row, or the zero Lease if it has deleted nothing.
 func (s *Store) reopen(ctx context.Context, c store.Claim) (store.Lease, error) {
 	row, err := s.get(ctx, c.Name)
 	if err != nil || row.Name == "" {
@@ -215,7 +224,8 @@ const (
 	freeName
 )
 
-// Survey implements [store.Surveyor], in one round trip.
+// Survey implements [store.Surveyor]. In one round trip, it finds out which of the names are free, which was acquired
+// last, and when the first of their leases expires.
 func (s *Store) Survey(ctx context.Context, names []string) (store.Survey, error) {
 	if err := store.ValidateSurvey(names); err != nil || len(names) == 0 {
 		return store.Survey{}, err
@@ -258,7 +268,8 @@ func (s *Store) Survey(ctx context.Context, names []string) (store.Survey, error
 	return found, nil
 }
 
-// encodeNames returns the first parameter of surveySQL.
+// encodeNames returns the first parameter of [surveySQL], a JSON list of the names and of their next-waiter rows. The
+// function spell converts each name to the form in which it is sent.
 func encodeNames(names []string, spell func(string) string) any {
 	type entry struct {
 		Name      string `json:"n"`

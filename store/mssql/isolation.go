@@ -20,8 +20,11 @@ var isolationLevels = map[int]sql.IsolationLevel{
 	5: sql.LevelSnapshot,
 }
 
-// restoreIsolation implements [dialect.Rules.Restore]. SQL Server keeps the isolation level of a transaction for the
-// rest of the session, even after a reset, so the application's later queries would run at the level of DoTx.
+// restoreIsolation implements [dialect.Rules.Restore]. It is called before a transaction at the given level, and
+// returns the statement that will restore the session's current level, or "" if the level does not change.
+//
+// SQL Server keeps the isolation level of a transaction for the rest of the session, even after a reset. Without that
+// statement, the application's later queries would run at the level of DoTx.
 func restoreIsolation(ctx context.Context, conn *sql.Conn, level sql.IsolationLevel) (string, error) {
 	if level == sql.LevelDefault {
 		return "", nil
@@ -30,7 +33,8 @@ func restoreIsolation(ctx context.Context, conn *sql.Conn, level sql.IsolationLe
 	var number int
 	err := selectOne(ctx, conn, &number, isolationSQL)
 	if err != nil {
-		// Other errors are left to the fence, which reads the same view, and can explain them.
+		// Only a broken connection or a done context is reported here. [Store.Fence] reads the same view later, and
+		// can explain any other error.
 		if breaksConnection(err) || ctx.Err() != nil {
 			return "", err
 		}

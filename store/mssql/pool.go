@@ -47,6 +47,7 @@ func borrow(db *sql.DB, t table, cfg sqlpool.Config) *pool {
 // primary that refuses read intent.
 var wrongRole = numbers{954, 976, 978, 979, 982, 983, 3906}
 
+// engine returns the functions through which package sqlpool handles the errors and sessions of SQL Server.
 func (p *pool) engine() sqlpool.Engine {
 	return sqlpool.Engine{
 		Meaning:       meaningOf,
@@ -78,8 +79,9 @@ func (p *pool) noteFailure(err error) {
 	}
 }
 
-// resetIfNeeded resets a session only after an error that might have left a transaction open. A reset costs the server
-// time, and a batch that succeeds or loses a race leaves nothing behind.
+// resetIfNeeded implements [sqlpool.Engine.Ready]. It resets a session only if its previous call failed, and so might
+// have left a transaction open. Resetting after every call would cost the server time. If the server has closed the
+// connection, resetIfNeeded returns an error.
 func resetIfNeeded(ctx context.Context, conn *sql.Conn, failed bool) error {
 	return conn.Raw(func(raw any) error {
 		c, ok := raw.(*connection)
@@ -121,8 +123,9 @@ func (p *pool) texts(ctx context.Context, priority budget.Priority) (*batches, e
 	return b, nil
 }
 
-// seek is like Query, for a statement that has no fallback for single claims. If the server rejects its hints, seek
-// sends it again without them.
+// seek is like [sqlpool.Pool.Query], but takes the SQL from s, with wait as the lock timeout. If the server rejects the
+// query hints, seek sends the statement again without them. It is for statements that have no fallback for single
+// claims.
 func (p *pool) seek(
 	ctx context.Context, s *seeking, wait time.Duration, c sqlpool.Call, begin func(), scan func(*sql.Rows) error,
 ) error {

@@ -57,19 +57,21 @@ func Schema(cfg Config) (string, error) {
 	return t.script(), nil
 }
 
+// script returns [schemaSQL], the script that creates the table, with the names filled in.
 func (t table) script() string {
 	return strings.NewReplacer(
 		"{schema literal}", literal(t.schema),
 		"{create schema}", literal("CREATE SCHEMA "+quote(t.schema)),
 		"{table literal}", literal(t.String()),
 		"{table}", t.String(),
-		"{key}", quote(derived("PK_", t.name, "")),
-		"{index}", quote(derived("IX_", t.name, "_ExpiresAtUtc")),
+		"{key}", quote(derivedName("PK_", t.name, "")),
+		"{index}", quote(derivedName("IX_", t.name, "_ExpiresAtUtc")),
 	).Replace(schemaSQL)
 }
 
-// derived returns the name of a constraint or an index. It shortens the table's name if the result would be too long.
-func derived(before, name, after string) string {
+// derivedName returns the name of a constraint or an index. It shortens the table's name if the result would be
+// too long.
+func derivedName(before, name, after string) string {
 	units := utf16.Encode([]rune(name))
 	units = units[:min(len(units), maxIdentifier-len(before)-len(after))]
 	return before + strings.TrimRight(string(utf16.Decode(units)), "\uFFFD") + after

@@ -113,8 +113,9 @@ func (s *sockets) ended() bool {
 	return used != nil && dial.Readable(used)
 }
 
-// used returns the socket that the session uses, or nil if none was opened through s. The driver dials all IP addresses
-// of a host at once, and closes the sockets that it does not need.
+// used returns the socket that the session uses, which is the newest one that is still open. There can be others,
+// because the driver dials all IP addresses of a host at once, and closes the sockets that it does not need. If all are
+// closed, the result is the first socket. It is nil if none was opened through s.
 func (s *sockets) used() *socket {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -154,7 +155,8 @@ func (s *sockets) idle() bool {
 	return used != nil && !used.shut.Load() && !used.reading.Load()
 }
 
-// roundTrip estimates the network latency from the server's first response, which takes the server almost no work.
+// roundTrip estimates the network latency from the server's first response, which takes the server almost no work. It
+// returns 0 if the store has not opened the connection's socket itself.
 func roundTrip(conn *sql.Conn) time.Duration {
 	if c := connectionOf(conn); c != nil {
 		if used := c.sockets.used(); used != nil {
@@ -164,7 +166,8 @@ func roundTrip(conn *sql.Conn) time.Duration {
 	return 0
 }
 
-// abort implements [sqlpool.Engine.Abort].
+// abort implements [sqlpool.Engine.Abort]. It returns a function that closes the sockets of conn, even during a
+// statement. It returns nil if conn was not opened by a [connector].
 func abort(conn *sql.Conn) func() {
 	c := connectionOf(conn)
 	if c == nil {
@@ -197,7 +200,7 @@ type socket struct {
 	unregister  func() // removes the socket from its connector
 }
 
-// NetConn is for [dial.Readable].
+// NetConn returns the underlying connection, which [dial.Readable] needs.
 func (s *socket) NetConn() net.Conn { return s.Conn }
 
 func (s *socket) Close() error {
@@ -207,7 +210,8 @@ func (s *socket) Close() error {
 	return s.Conn.Close()
 }
 
-// SetDeadline is called by the driver if it has a "connection timeout", except with encrypt=strict.
+// SetDeadline sets the deadline, and leaves all later deadlines to the driver. The driver calls it if the connection
+// string has a "connection timeout", except with encrypt=strict.
 func (s *socket) SetDeadline(t time.Time) error {
 	s.limited.Store(true)
 	return s.Conn.SetDeadline(t)

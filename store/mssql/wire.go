@@ -32,8 +32,8 @@ type jsonClaim struct {
 	When         int64  `json:"w"`           // a time, as an offset in milliseconds
 }
 
-// encode returns n claims as JSON. It sorts them by name, so that concurrent statements lock their rows in the same
-// order and do not deadlock.
+// encode returns the claims at(0) to at(n-1) as JSON, each with its index. It sorts them by name, so that concurrent
+// statements lock their rows in the same order and do not deadlock.
 func encode(n int, at func(i int) jsonClaim) mssqldb.NVarCharMax {
 	list := make([]jsonClaim, n)
 	for i := range list {
@@ -46,8 +46,10 @@ func encode(n int, at func(i int) jsonClaim) mssqldb.NVarCharMax {
 }
 
 // fitsJSON reports whether the server would read a claim correctly from JSON. Babelfish does not decode escape
-// sequences, so a claim that needs one has to be sent on its own. Quotes and backslashes in the metadata need none,
-// because they are masked. The record of every job has some.
+// sequences, so a claim that needs one has to be sent on its own.
+//
+// The metadata may contain quotes and backslashes, as it does for every run of a job, because [mask] replaces them. On
+// Babelfish it therefore must not contain the two characters that stand in for them.
 func (p *pool) fitsJSON(c store.Claim) bool {
 	decodes := p.variant().decodesJSON
 	fits := func(s, special string) bool {
@@ -79,7 +81,8 @@ func unmaskSQL(column string, length int) string {
 	return fmt.Sprintf(`CAST(REPLACE(REPLACE(%s, NCHAR(145), N'"'), NCHAR(146), N'\') AS NVARCHAR(%d))`, column, length)
 }
 
-// maskMetadata returns the metadata of a claim as a batched grant sends it to this server.
+// maskMetadata prepares the metadata of a claim for the JSON of a batched statement. If the server does not decode
+// escape sequences, it replaces quotes and backslashes (see [mask]).
 func (v variant) maskMetadata(metadata string) string {
 	if v.decodesJSON {
 		return metadata
@@ -87,7 +90,8 @@ func (v variant) maskMetadata(metadata string) string {
 	return mask.Replace(metadata)
 }
 
-// unmaskMetadata makes a batched grant undo [variant.maskMetadata].
+// unmaskMetadata rewrites a batched statement so that the server undoes [variant.maskMetadata] before it stores the
+// metadata, which is c.m in the SQL.
 func (v variant) unmaskMetadata(sql string) string {
 	if v.decodesJSON {
 		return sql
@@ -139,13 +143,14 @@ func version(b []byte) uint64 {
 	return binary.BigEndian.Uint64(eight[:])
 }
 
-// queryRow sends a call that returns at most one row.
+// queryRow sends a query that returns at most one row. Without a row, the result is the zero value.
 func (s *Store) queryRow(ctx context.Context, c sqlpool.Call) (row resultRow, err error) {
 	err = s.pool.Query(ctx, c, func() { row = resultRow{} }, func(rows *sql.Rows) error { return row.scan(rows) })
 	return row, err
 }
 
-// keepRows is the callback for the start of a result set, in a query that does not discard the rows of earlier ones.
+// keepRows does nothing. [sqlpool.Pool.Query] takes a callback with which a caller can discard the rows of earlier
+// result sets, and a caller that wants to keep them passes keepRows.
 func keepRows() {}
 
 // ignoreRow is the callback for the rows of a query whose result does not matter.
