@@ -7,8 +7,8 @@ import (
 )
 
 // composite is one lock that consists of several parts: the names of a LockAll, or the name and the reader slots of a
-// writer. When one part is lost, the contexts of all parts are canceled. The other parts are then draining, so they still
-// protect the work while it stops. A fence on any part covers the rows of all parts, and so does a call of Fail.
+// write lock. Each part has a guard. When one part is lost, the contexts of all parts are canceled. The other parts are
+// still held, so they protect the work while it stops. A call of Fence or Fail on any part applies to all parts.
 //
 // A part can also have joined an outer lock, as in a LockAll with mutex.WithJoin. The composite is then lost when that
 // outer lock is lost or unlocked. The reverse does not hold: the outer lock neither ends nor fails with the composite.
@@ -25,11 +25,14 @@ type composite struct {
 	fencedBy *Control                  // the part whose Fence method did that
 }
 
-// tie makes part a part of the same lock as g. The context of part must derive from that of g, and neither guard may have
-// been returned to a caller yet. The first call must pass g itself as the part. Later calls may run concurrently.
+// tie adds the guard part to g's [composite], a lock that consists of several guards and is lost if any of them is
+// lost.
+//
+// The first call must be g.tie(g), which creates the composite. Later calls may run concurrently. The context of part
+// must derive from the context of g, and neither guard may have been returned to the application yet.
 func (g *Guard) tie(part *Guard) {
 	c := part.control
-	j := part.joined
+	j := part.joined // nil if the part has its own grant
 
 	all := g.composite
 	if part == g {
@@ -49,20 +52,23 @@ func (g *Guard) tie(part *Guard) {
 	}
 	all.mu.Unlock()
 
-	// The part's lock may have ended before it knew about the composite, so check it once more.
+	// A part that has joined an outer lock depends on that lock, so the composite must be told when the outer lock
+	// ends.
 	if j != nil {
 		c.dependents.add(j, all)
 		if outer := j.lock.composite; outer != nil {
 			outer.dependents.add(j, all)
 			if loss := outer.loss(); loss != nil {
-				all.lose(loss)
+				all.lose(loss) // the outer lock was already lost
 			}
 		}
 	}
+
+	// The part's lock may have been lost before the composite was registered above. c.check passes such a loss on.
 	c.check()
 }
 
-// parts returns the parts that have been tied so far. The caller must not modify the slices.
+// parts returns the parts that [Guard.tie] has added so far. The caller must not modify the slices.
 func (all *composite) parts() (own []*Control, joins []*joined) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -115,8 +121,9 @@ func (all *composite) fail(err error) {
 	}
 }
 
-// grantsToFence returns the grants whose rows a fence in tx has to check. For a writer they include every slot, because
-// readers that hold a slot do not hold the row of the plain name.
+// grantsToFence returns the grants whose rows a fence in tx has to check. For a write lock they include every reader
+// slot. A reader holds only the row of its slot, so the row of the lock's name would not show that a reader has had the
+// lock.
 func (g *Guard) grantsToFence(tx any) []*Control {
 	if g.composite == nil || g.composite.fencedByOther(tx, g.control) {
 		return []*Control{g.control}
@@ -152,13 +159,13 @@ type dependents struct {
 	byPart map[*joined]*composite
 }
 
-func (d *dependents) add(part *joined, of *composite) {
+func (d *dependents) add(part *joined, dependent *composite) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.byPart == nil {
 		d.byPart = map[*joined]*composite{}
 	}
-	d.byPart[part] = of
+	d.byPart[part] = dependent
 }
 
 func (d *dependents) remove(part *joined) {
