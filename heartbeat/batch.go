@@ -21,7 +21,7 @@ type batch struct {
 	timeout   time.Duration
 }
 
-// batches splits a round into as few calls as possible, the most urgent leases first. It reorders candidates.
+// batches splits the leases into as few calls as possible, the most urgent leases first. It reorders candidates.
 func batches(candidates []candidate) []batch {
 	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.left, b.left) })
 	calls := make([]batch, 0, (len(candidates)+store.MaxBatch-1)/store.MaxBatch)
@@ -36,10 +36,11 @@ func batches(candidates []candidate) []batch {
 	return calls
 }
 
-// timeout returns how long to wait for an attempt before sending another one in parallel.
+// timeout returns how long to wait for an attempt before sending another one in parallel. left is what remains of the
+// lease's trust window, and timeouts is how many attempts have already timed out.
 //
-// It divides the trust window into three equal parts. With 27 s left, for example, the first attempt gets a third of 27
-// s, the second gets half of the remaining 18 s, and the third gets the last 9 s. If the timeouts shrank instead, a
+// The window is divided into three equal parts. With 27 s left, for example, the first attempt gets a third of
+// 27 s, the second gets half of the remaining 18 s, and the third gets the last 9 s. If the timeouts shrank instead, a
 // slow database would never respond in time, and more attempts would only add to its load.
 func timeout(left time.Duration, timeouts int) time.Duration {
 	part := left / time.Duration(max(3-timeouts, 1))

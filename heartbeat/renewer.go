@@ -109,6 +109,7 @@ func (r *Renewer) Add(e Entry, report func(sent guard.Timestamp, err error)) (st
 	return func() { r.remove(l) }
 }
 
+// add starts renewing a lease. It fails if the lease's entry is invalid, or if the renewer is closed.
 func (r *Renewer) add(l *lease) error {
 	if err := l.entry.validate(); err != nil {
 		return err
@@ -201,21 +202,26 @@ func (r *Renewer) Close(ctx context.Context) error {
 
 	r.replicas.Close()
 
-	joined := make(chan struct{})
+	finished := make(chan struct{})
 	go func() {
-		r.running.Wait() // This is safe, because only goroutines that r.running already counts can still add to it.
-		close(joined)
+		// Wait could miss a goroutine that is added while the counter is zero, but that cannot happen here. Now that
+		// r.closed is set, startDue starts no more rounds. Only a running round can still add goroutines, and that
+		// round keeps the counter above zero.
+		r.running.Wait()
+		close(finished)
 	}()
+
 	var err error
 	select {
-	case <-joined:
+	case <-finished:
 	case <-ctx.Done():
 		if r.inFlight.Load() > 0 {
 			err = context.Cause(ctx)
 		}
 	}
+
 	r.cancel()
-	<-joined // Package call returns promptly after a cancellation, even if the driver does not.
+	<-finished // r.calls.Renew returns promptly after a cancellation, even if the driver does not.
 	return err
 }
 
@@ -273,7 +279,8 @@ func (r *Renewer) run(due round) {
 	}
 }
 
-// send makes one call to the store.
+// send renews a batch with one call to the store, and reports the results. If the store responds only after the call
+// has timed out, there are two reports: first the timeout, and then the late response.
 func (r *Renewer) send(b batch) {
 	leases := make([]*lease, 0, len(b.schedules))
 	claims := make([]store.Claim, 0, len(b.schedules))
@@ -291,6 +298,7 @@ func (r *Renewer) send(b batch) {
 	defer close(reported)
 	r.inFlight.Add(1)
 	defer r.inFlight.Add(-1)
+
 	sent := r.clock.Now() // The trust window starts before the request is sent, not when the response arrives.
 	results, err := r.calls.Renew(r.ctx, b.timeout, claims, func(results []store.Result, err error) {
 		<-reported // The timeout must be reported before the late response.
@@ -304,7 +312,8 @@ func (r *Renewer) send(b batch) {
 	r.report(leases, sent, end, results, err)
 }
 
-// report passes the results of a call to its leases and to the planner.
+// report passes the results of a call to its leases and to the planner. err is the error of the whole call. If it is
+// nil, results has one element for each lease.
 func (r *Renewer) report(leases []*lease, sent clock.Instant, end callEnd, results []store.Result, err error) {
 	if errors.Is(err, store.ErrLost) { // An error of the whole call proves nothing about any one lease.
 		err = &store.UnavailableError{Op: "renew", Err: call.WithoutClass(err)}
