@@ -8,8 +8,10 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// Acquire calls the Acquire method of the wrapped store. While the breaker is open, it fails at once with [ErrOpen],
-// unless the claim gives a held lock to a handle, or checks what has become of such a lock.
+// Acquire calls the Acquire method of the wrapped store. While the breaker is open, it fails at once with [ErrOpen].
+//
+// The exceptions are claims that serve a lock that is already held: those that detach a lock, so that it can outlive
+// its process, and those that check what has become of a detached lock.
 func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
 	t, admitted := s.admitClaim(c)
 	if !admitted {
@@ -18,17 +20,21 @@ func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error)
 	return observe(ctx, t, func() (store.Lease, error) { return s.inner.Acquire(ctx, c) })
 }
 
-// admitClaim decides whether an Acquire is sent. A handoff to a handle takes the place of a held lock's Release, so it is
-// always sent (the held-locks-first rule), although perhaps without a trial.
+// admitClaim reports whether an Acquire may be sent to the store. It also returns the [trial] through which the breaker
+// counts the call's outcome. A nil trial for an admitted call means that the call is sent, but not counted.
 func (s *Store) admitClaim(c store.Claim) (t *trial, admitted bool) {
-	// Extending or releasing a detached lock may need a witness. Its failure does not count, because a wrapper that allows
-	// only its own names rejects every witness.
+	// A witness is a short-lived row that protects nothing, and only proves that the database can commit. It is always
+	// sent, because extending or releasing a detached lock (one that can outlive its process) may need that proof.
 	if call.IsWitness(c) {
+		// Do not count the outcome: a store wrapper that allows only certain names rejects every witness, even if the
+		// database is healthy.
 		return nil, true
 	}
 
-	handsOffToHandle := c.Predecessor != "" && handle.KindOf(c.Owner) == handle.Detached
-	if handsOffToHandle {
+	// The Acquire that detaches a held lock takes the place of that lock's Release. So it is always sent, like a
+	// Release.
+	detachesHeldLock := c.Predecessor != "" && handle.KindOf(c.Owner) == handle.Detached
+	if detachesHeldLock {
 		return s.admitHeld(), true
 	}
 
@@ -36,9 +42,12 @@ func (s *Store) admitClaim(c store.Claim) (t *trial, admitted bool) {
 	return t, t != nil
 }
 
-// Read calls read, which prepares an acquisition, such as the Survey method of a [store.Surveyor]. Like an acquisition,
-// it is refused while the breaker is open, and it may serve as the probe. But while the breaker is closed, its success
-// does not count, because that would hide that acquisitions fail.
+// Read calls read, a function that queries the store in preparation for an acquisition. An example is the bulk read of
+// a [store.Surveyor].
+//
+// Like an acquisition, the call is refused while the breaker is open, and may serve as the probe while it is half-open.
+// While the breaker is closed, a success does not reset the count of failures, because that would hide that
+// acquisitions fail.
 func (s *Store) Read(ctx context.Context, read func() error) error {
 	closed := phaseOf(s.cb.State()) == Closed
 	t := s.admit()
@@ -94,8 +103,9 @@ func (s starter) startRelease(c *call.Batch) {
 	s.inner.StartRelease(c)
 }
 
-// observe calls f, and reports its outcome to the trial, which may be nil. If ctx is canceled first, that decides the
-// outcome, so that a hung probe does not block the next one.
+// observe calls f, and reports its outcome to the breaker through t. If t is nil, it only calls f. If ctx is canceled
+// before f returns, the cancellation is reported at once as the outcome, so that a hung probe does not block the next
+// one.
 func observe[T any](ctx context.Context, t *trial, f func() (T, error)) (T, error) {
 	if t == nil {
 		return f()
@@ -103,7 +113,7 @@ func observe[T any](ctx context.Context, t *trial, f func() (T, error)) (T, erro
 
 	stop := context.AfterFunc(ctx, func() { t.Observe(ctx.Err(), context.Cause(ctx)) })
 	defer stop()
-	defer t.conclude(errNeutral) // only if f panics, which says nothing about the database
+	defer t.conclude(errNeutral) // has an effect only if f panics, which says nothing about the database
 
 	result, err := f()
 	t.Observe(err, context.Cause(ctx))

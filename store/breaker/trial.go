@@ -11,7 +11,9 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// trial is a call that the breaker has let through, and whose outcome counts.
+// trial is a call that the breaker has let through, and whose outcome counts toward opening or closing the breaker. The
+// outcome is counted as a verdict: nil for a success, [errNeutral] for neither success nor failure, or else the
+// failure.
 type trial struct {
 	store         *Store
 	began         time.Duration // the breaker's age when the call began
@@ -28,11 +30,12 @@ type trial struct {
 // other error means failure.
 var errNeutral = errors.New("says nothing about the store")
 
-// admit returns the trial for a call, or nil if the breaker refuses the call.
+// admit returns the [trial] that counts the outcome of a call, or nil if the breaker refuses the call.
 //
-// While the breaker is half-open, gobreaker allows a single probe. That probe may hang on a dead connection, so one more
-// may start after each open period. Only the success of these extra probes counts, because they may have a shorter
-// timeout than the first one.
+// While the breaker is half-open, gobreaker allows a single call, the probe, to test whether the store is back. That
+// probe may hang on a dead connection, so an extra probe may start each time that s.openFor has passed. The success of
+// an extra probe is reported in place of the first probe's result. Its failure is ignored, because it may have had a
+// shorter timeout than the first probe.
 func (s *Store) admit() *trial {
 	t := &trial{store: s, began: s.age()}
 	if phase := s.phase.Load(); *phase == Closed {
@@ -45,18 +48,18 @@ func (s *Store) admit() *trial {
 	s.notes.Lock()
 	defer s.notes.Unlock()
 
-	reportFirst := s.notes.probe
-	probeOverdue := reportFirst != nil && now.Sub(s.notes.probed) >= s.openFor
+	reportFirstProbe := s.notes.reportProbe
+	probeOverdue := reportFirstProbe != nil && now.Sub(s.notes.probed) >= s.openFor
 	switch {
 	case err == nil:
-		s.notes.probe = report
+		s.notes.reportProbe = report
 		s.notes.probed = now
 		t.report = report
 	case errors.Is(err, gobreaker.ErrTooManyRequests) && probeOverdue:
 		s.notes.probed = now
 		t.report = func(verdict error) {
 			if verdict == nil {
-				reportFirst(nil)
+				reportFirstProbe(nil)
 			}
 		}
 	default:
@@ -65,6 +68,7 @@ func (s *Store) admit() *trial {
 	return t
 }
 
+// admitAcquire is like [Store.admit] for an acquisition, whose success always counts.
 func (s *Store) admitAcquire() *trial {
 	t := s.admit()
 	if t != nil {
@@ -74,8 +78,11 @@ func (s *Store) admitAcquire() *trial {
 	return t
 }
 
-// admitHeld returns the trial for a renewal or a release, or nil if its outcome does not count. Such a call is sent in any
-// case. It counts while the breaker is closed, and as the probe if no acquisition is waiting to be one.
+// admitHeld returns the [trial] that counts the outcome of a renewal or a release. Such a call is never refused, so nil
+// means only that its outcome does not count.
+//
+// While the breaker is closed, only a failure counts. While it is half-open, the call may serve as the probe that tests
+// whether the store is back, unless an acquisition is expected to do that.
 func (s *Store) admitHeld() *trial {
 	closed := *s.phase.Load() == Closed
 	if !closed && !s.lacksProbe() {
@@ -89,7 +96,8 @@ func (s *Store) admitHeld() *trial {
 	return t
 }
 
-// lacksProbe reports whether the breaker is half-open, and has refused no acquisition since it opened.
+// lacksProbe reports whether the breaker is half-open, and has refused no acquisition since it opened. In that case no
+// caller is about to retry an acquisition, so another kind of call has to test whether the store is back.
 func (s *Store) lacksProbe() bool {
 	phase := phaseOf(s.cb.State())
 	s.notes.Lock()
@@ -99,18 +107,20 @@ func (s *Store) lacksProbe() bool {
 
 func (s *Store) age() time.Duration { return time.Since(s.created) }
 
-// Observe implements [call.Observer].
-func (t *trial) Observe(err, canceled error) {
-	v := verdict(err, canceled)
+// Observe implements [call.Observer]. It counts the outcome of the call. err is the call's error, and cancelCause is
+// the reason why the call's context is canceled, or nil.
+func (t *trial) Observe(err, cancelCause error) {
+	v := verdict(err, cancelCause)
 	if v == nil && t.acquires {
 		t.store.responded.Store(int64(t.store.age()))
 	}
 	t.conclude(v)
 }
 
-// verdict returns what the outcome of a call says about the store. canceled is the reason why the call's context is
+// verdict returns what the outcome of a call says about the store: nil if the store is healthy, [errNeutral] if the
+// outcome says nothing, and otherwise the failure to count. cancelCause is the reason why the call's context is
 // canceled, or nil.
-func verdict(err, canceled error) error {
+func verdict(err, cancelCause error) error {
 	unavailable, _ := errors.AsType[*store.UnavailableError](err)
 	busy := unavailable != nil && unavailable.Busy
 
@@ -119,12 +129,12 @@ func verdict(err, canceled error) error {
 		return nil
 	case errors.Is(err, store.ErrInvalid), errors.Is(err, store.ErrMisconfigured), call.IsAborted(err):
 		return errNeutral
-	case canceled == nil:
+	case cancelCause == nil:
 		return err
-	case errors.Is(canceled, store.ErrLimit):
-		return canceled
+	case errors.Is(cancelCause, store.ErrLimit): // the call has timed out
+		return cancelCause
 	}
-	return errNeutral // the caller has left
+	return errNeutral // the caller has given up
 }
 
 // conclude counts the first verdict on the call, and ignores later ones.
@@ -142,7 +152,7 @@ func (t *trial) conclude(verdict error) {
 		verdict = errNeutral
 	case verdict != nil && !errors.Is(verdict, errNeutral):
 		s.notes.Lock()
-		s.notes.last = verdict
+		s.notes.lastErr = verdict
 		s.notes.Unlock()
 	}
 
@@ -162,8 +172,8 @@ func (t *trial) othersGotResponses() bool {
 
 // countWhileClosed gives gobreaker the verdict on a call that began while the breaker was closed. It skips verdicts that
 // would change nothing, so that calls to a healthy store never take gobreaker's mutex.
-func (s *Store) countWhileClosed(began *Phase, verdict error) {
-	stale := s.phase.Load() != began
+func (s *Store) countWhileClosed(phaseAtStart *Phase, verdict error) {
+	stale := s.phase.Load() != phaseAtStart // the breaker has opened since, even if it is closed again now
 	if stale || errors.Is(verdict, errNeutral) {
 		return
 	}
