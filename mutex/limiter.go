@@ -19,27 +19,27 @@ type admission struct {
 
 	// Client.mu guards the following fields.
 	limiter.Limiter
-	probe *time.Timer // runs while tickets wait
+	probe *time.Timer // calls wakeLimited periodically while requests wait in the limiter; otherwise nil
 }
 
-// endRequest reports the result of the request r to the limiter, and sets r to zero. It does nothing if r is already
-// zero. Client.mu must be held.
-func (c *Client) endRequest(r *limiter.Call, res ownership.Result) {
-	if *r == (limiter.Call{}) {
+// endRequest reports the result of a request to the concurrency limiter. It then sets *request to zero, so that a
+// second call for the same request does nothing. Client.mu must be held.
+func (c *Client) endRequest(request *limiter.Call, res ownership.Result) {
+	if *request == (limiter.Call{}) {
 		return
 	}
 
 	switch {
 	case res.Kind == ownership.Granted, res.Kind == ownership.Unusable:
-		c.endCall(*r, limiter.Granted)
+		c.endCall(*request, limiter.Granted)
 	case res.Kind == ownership.Refused:
-		c.endCall(*r, limiter.Refused)
+		c.endCall(*request, limiter.Refused)
 	case errors.Is(res.Err, context.Canceled), errors.Is(res.Err, store.ErrLimit):
-		c.endCall(*r, limiter.Abandoned)
+		c.endCall(*request, limiter.Abandoned)
 	default:
-		c.endCall(*r, limiter.Untimed)
+		c.endCall(*request, limiter.Untimed)
 	}
-	*r = limiter.Call{}
+	*request = limiter.Call{}
 }
 
 // beginRelease counts a release against the concurrency limit, until endCall is called.
@@ -55,7 +55,7 @@ func (c *Client) endCall(call limiter.Call, outcome limiter.Outcome) {
 	c.wakeLimited()
 }
 
-// wakeLimited wakes the waiting requests for which there is room. Client.mu must be held.
+// wakeLimited wakes as many waiting requests as the concurrency limit allows. Client.mu must be held.
 func (c *Client) wakeLimited() {
 	if c.limiter.Waiting() > 0 {
 		c.limiter.Open(time.Now())
@@ -63,9 +63,11 @@ func (c *Client) wakeLimited() {
 	}
 }
 
-// limiterChanged must be called after each change to the limiter, with Client.mu held. It tells the cpuLimiters which
-// queues are full. It also keeps a timer running for as long as tickets wait, because the calls in flight may never end
-// and wake them.
+// limiterChanged must be called after each change to the concurrency limiter, with Client.mu held. It tells each
+// [cpuLimiter] whether its queue in the concurrency limiter is full.
+//
+// It also keeps a timer running while requests wait in the limiter. A waiting request is normally woken when a call to
+// the store ends, but those calls may hang.
 func (c *Client) limiterChanged() {
 	a := &c.limiter
 	waiting := a.Waiting() > 0
@@ -104,7 +106,8 @@ func (e *rejectedError) Error() string {
 }
 func (e *rejectedError) Unwrap() error { return errOverloaded }
 
-// limiterError returns an error if the limiter is the reason why the callers have no lock, and nil otherwise.
+// limiterError returns an error if the callers have no lock because the concurrency limiter holds their request back.
+// It returns nil if the limiter is not the reason, or if the store has already reported the outage behind the delay.
 func (l *waitList) limiterError(now time.Time) error {
 	a := &l.client.limiter
 	responded := l.last != nil
@@ -115,7 +118,7 @@ func (l *waitList) limiterError(now time.Time) error {
 		return errOverloaded
 	}
 
-	// No responses are arriving, so this is an outage. If the store has reported it, its own error says more.
+	// No responses are arriving, so this is an outage. An error from the store describes the outage better.
 	if errors.Is(l.last, ErrUnavailable) {
 		return nil
 	}
@@ -135,7 +138,7 @@ func (c *Client) reportOverload(name string, started time.Time, err error) {
 	if time.Duration(now-last).Abs() < warnEvery {
 		return
 	}
-	first := c.limiter.warned.CompareAndSwap(last, now) // of the callers that are rejected at this moment
+	first := c.limiter.warned.CompareAndSwap(last, now) // of several concurrent callers, only one logs
 	if first {
 		c.events.warn("the store is overloaded, and callers are rejected")
 	}

@@ -13,15 +13,18 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// A cpuLimiter sheds the load of one queue when the client is short of CPU time. Arriving and leaving callers go through
-// it before they take Client.mu. Responses and Unlock calls therefore never wait for that mutex behind thousands of
-// callers, and handlers never wait behind a batch job.
+// A cpuLimiter sheds load when the client is short of CPU time. Callers of Lock pass through [cpuLimiter.run] before
+// they take Client.mu to begin or end their wait. Responses and Unlock calls therefore never wait for that mutex behind
+// thousands of callers.
 //
-// While the queue is full, [Client.admit] rejects callers before they cost any CPU time. Tests on fake time cannot show the
-// need for that, but without it, BenchmarkOverload serves almost no request at twice the peak load.
+// The concurrency limiter sorts callers into queues by their deadlines, and each queue has its own cpuLimiter. So a
+// request handler with a short deadline never waits here behind a batch job.
 //
-// At still higher loads, callers queue here, where the limiter cannot see them. They would reach it with too little time
-// left, and waste the CPU. So a crowded cpuLimiter rejects callers just as a full queue does.
+// While the queue is full, [Client.admit] rejects callers before they cost any CPU time. Tests on fake time cannot show
+// the need for this early rejection, but without it, BenchmarkOverload serves almost no request at twice the peak load.
+//
+// At still higher loads, callers pile up in run, where the concurrency limiter cannot see them. They would reach that
+// limiter with too little time left, and waste the CPU. So admit also rejects callers if the wait in run is too long.
 type cpuLimiter struct {
 	mu      sync.Mutex
 	full    atomic.Bool  // the latest result of [limiter.Limiter.Full] for this queue
@@ -33,8 +36,10 @@ type cpuLimiter struct {
 // serve. If fewer callers wait for a long time, the cause is other load on the machine.
 const crowd = store.MaxBatch + 1
 
-// run calls f. If there is a crowd, it lets one caller in at a time. Otherwise it takes no mutex, because a handler
-// that runs beside a batch job may get no CPU time for a second, and would keep all other callers out meanwhile.
+// run calls f. Once the number of concurrent callers reaches [crowd], further callers take turns under a mutex.
+//
+// Below that number, run takes no mutex. A goroutine that competes with a batch job may get no CPU time for a second,
+// and if it held the mutex, it would block all other callers for that long.
 func (l *cpuLimiter) run(f func()) {
 	callers := l.callers.Add(1)
 	if callers >= crowd {
@@ -58,16 +63,16 @@ func (l *cpuLimiter) tooSlowFor(now, deadline time.Time) bool {
 	return waited > 0 && !deadline.IsZero() && waited > deadline.Sub(now)/4
 }
 
-// admit returns the cpuLimiter for a new caller, or an error if its queue is full or the CPU is too busy. A
-// rejected caller joins no queue. Under overload, CPU time is scarce too, and waiting in vain would take it from the
-// callers who can be served.
+// admit returns the [cpuLimiter] that a new caller must pass through. It returns ErrOverloaded instead if the caller's
+// queue in the concurrency limiter is full, or if the CPU is too busy. Rejecting a caller this early saves CPU time for
+// the callers who can be served.
 func (c *Client) admit(ctx context.Context, name string, o options, t timing) (*cpuLimiter, error) {
 	now := time.Now()
 	caller := c.caller(ctx, now, o, t)
 	deadline := caller.Deadline()
-	l := &c.limiter.cpu[limiter.QueueFor(now, deadline)]
-	if !l.full.Load() && !l.tooSlowFor(now, deadline) {
-		return l, nil
+	cpu := &c.limiter.cpu[limiter.QueueFor(now, deadline)]
+	if !cpu.full.Load() && !cpu.tooSlowFor(now, deadline) {
+		return cpu, nil
 	}
 
 	parent := cmp.Or(o.parent, ctx)
@@ -75,7 +80,7 @@ func (c *Client) admit(ctx context.Context, name string, o options, t timing) (*
 	case <-time.After(limiter.Slack): // without this delay, a caller that retries in a loop would add to the overload
 	case <-ctx.Done():
 	case <-parent.Done():
-		ctx = parent
+		ctx = parent // report the parent's error below
 	}
 
 	c.reportOverload(name, now, errOverloaded)

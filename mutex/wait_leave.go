@@ -23,6 +23,7 @@ func (c *Client) leave(cpu *cpuLimiter, l *waitList, w *waiter) error {
 		return why
 	}
 
+	// The queue has removed the caller already, so a result is on the way.
 	<-w.done
 	r := w.result
 	if r.err == nil { // the grant arrived just as the caller gave up
@@ -63,8 +64,8 @@ func (l *waitList) refuseAll(err error) {
 // or zero.
 //
 // The reason is normally the last response. But once the current request has been in flight for longer than limit, a slow
-// database is the more likely reason, so latestReason reports that instead. The exception is a last response that was a
-// lock timeout, because the current request is probably blocked by the same session.
+// database is the more likely reason, so latestReason reports that instead. The exception is a last response that
+// says that another database session blocked the request, because that session probably blocks the current one too.
 func (l *waitList) latestReason(asked time.Time, limit time.Duration) error {
 	if err := l.limiterError(time.Now()); err != nil {
 		return err
@@ -78,7 +79,7 @@ func (l *waitList) latestReason(asked time.Time, limit time.Duration) error {
 	return l.last
 }
 
-// explain adds advice to the error of a request that has timed out.
+// explain adds advice to the error of a request that has timed out. It returns other errors unchanged.
 func (t timing) explain(err error) error {
 	if !errors.Is(err, store.ErrLimit) {
 		return err

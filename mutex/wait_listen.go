@@ -23,8 +23,8 @@ type releaseListener struct {
 	retry    time.Time // when the backoff after the last failure ends
 }
 
-// listen registers q for notifications, and starts the listener if it is not running. It is called every time that the
-// store refuses a name to waiting callers, which also restarts the listener after a failure. The caller must hold mu.
+// listen registers q for release notifications, and starts the [releaseListener] unless it is running or in a backoff.
+// Queues call listen again after later refusals, which is how a failed listener gets restarted. Client.mu must be held.
 func (c *Client) listen(q waitQueue) {
 	if c.listener.store == nil || c.closed {
 		return
@@ -40,8 +40,8 @@ func (c *Client) listen(q waitQueue) {
 	c.tasks.start(func() { c.runListener(ctx) })
 }
 
-// runListener is the listener's goroutine. If the store fails, it sets a backoff, after which listen may start a new
-// one.
+// runListener is the goroutine of the [releaseListener]. If listening fails, runListener sets a backoff and returns.
+// After the backoff, [Client.listen] may start a new goroutine.
 func (c *Client) runListener(ctx context.Context) {
 	c.listenOnce(ctx)
 
@@ -116,7 +116,8 @@ func (c *Client) freed(ctx context.Context, name string) {
 	}
 }
 
-// freed makes the queue retry now, instead of at its next poll.
+// freed tells the rules that another process may have released the name. If this process is next in line, the queue
+// retries now instead of at its next poll.
 func (q *nameQueue) freed(string) {
 	q.rules.ReleasedElsewhere(time.Now())
 	q.advance()

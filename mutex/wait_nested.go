@@ -8,30 +8,33 @@ import (
 	"github.com/aaravsoft/leasehold/guard"
 )
 
-// This file detects callers that would wait for a lock that they hold themselves (the respect-the-caller rule).
+// This file detects callers that would wait for a lock that they hold themselves (the respect-the-caller rule in
+// ARCHITECTURE.md).
 //
 // For a single name, the check is simple: if the store reports a holder whose guard is in the caller's context, the
 // caller gets ErrNested. For a set, holding one name while waiting for another is legitimate. It becomes a deadlock
 // only when every name is held by a waiting caller. For example, if both holders of a semaphore with two slots wait for
 // a second slot, neither will ever get one.
 
-// nesting tracks those callers of a [waitList] whose contexts carry guards. Client.mu guards all fields.
+// nesting tracks those callers of a [waitList] whose contexts carry guards, in order to find callers that wait for a
+// lock that they hold themselves. Client.mu guards all fields.
 type nesting struct {
-	fresh   map[*waiter]struct{} // not indexed yet, because most callers get their lock without a refusal
+	fresh   map[*waiter]struct{} // not yet moved to carried, because most callers get their lock without a refusal
 	carried map[string]*carriers // by the guard's owner ID
-	unsure  bool                 // a background caller has waited; its holder may or may not be waiting for it
+	unsure  bool                 // a holder's background work has waited; the holder may be waiting for that work
 	warned  bool
 }
 
-// endsWithGuard reports whether ctx carries a guard and is canceled with it. In that case the holder must be waiting for the
-// caller, because its Unlock would cancel the call. After [context.WithoutCancel], the caller may just as well be background
-// work that the holder does not wait for.
+// endsWithGuard reports whether ctx carries a guard, and is canceled when that guard's context is. If so, the guard's
+// holder must be waiting for the call that uses ctx, because an Unlock would cancel that call. If
+// [context.WithoutCancel] has cut the link, the call may instead be background work that the holder does not wait for.
 func endsWithGuard(ctx context.Context) bool {
 	if ctx == nil {
 		return false
 	}
 
 	for g := range guard.Carried(ctx) { // only the first guard, which is the innermost one, is examined
+		// Walk up from ctx to the guard's context. If a parent cannot be found, assume that cancellation gets through.
 		for c := ctx; c != nil && c.Done() != g.Context().Done(); c = parentOf(c) {
 			if c.Done() == nil {
 				return false // no cancellation passes through c
@@ -43,10 +46,10 @@ func endsWithGuard(ctx context.Context) bool {
 }
 
 // parentOf returns the context that ctx embeds, or nil if there is none. Package context has no function for this, but
-// its cancelable contexts and value contexts embed their parents, as most custom contexts do. Without the parent,
-// WithTimeout(WithoutCancel(ctx)) could not be distinguished from WithTimeout(ctx).
+// its cancelable contexts and value contexts embed their parents, as most custom contexts do.
 //
-// Treating both alike would either reject background work, or let a holder wait for itself.
+// [endsWithGuard] needs the parent to tell WithTimeout(WithoutCancel(ctx)) from WithTimeout(ctx). Treating both alike
+// would either reject background work, or let a holder wait for itself.
 func parentOf(ctx context.Context) context.Context {
 	v := reflect.Indirect(reflect.ValueOf(ctx))
 	if v.Kind() != reflect.Struct {
@@ -93,9 +96,11 @@ func (n *nesting) remove(w *waiter) {
 	}
 }
 
-// index moves the fresh callers into carried. For a set, only the guards of that set's names count. A caller that holds
-// only some of the names is left out if it has a limited wait or is background work, because then it does not block its
-// holder forever.
+// index moves the callers from n.fresh to n.carried. set is nil if they wait for a single name.
+//
+// For a set, only the guards of that set's names count. A caller that holds only some of the names is left out in two
+// cases, because it need not cause a deadlock. If its wait is limited, it gives up by itself. If it is background work,
+// the holder may unlock without waiting for it.
 func (n *nesting) index(set *Set) {
 	for w := range n.fresh {
 		delete(n.fresh, w)
@@ -134,9 +139,9 @@ func (n *nesting) covers(set *Set) bool {
 	return set.coveredBy(guards)
 }
 
-// refuseNested fails the callers that carry the guard of the last known holder. That guard may come from another
-// client, but the unique owner ID proves that it is the same lock. For a set, the callers fail only if waiting callers
-// hold all the other names too.
+// refuseNested returns ErrNested to the callers that would wait for themselves, because their contexts carry the guard
+// of the last known holder. That guard may come from another client, but the unique owner ID proves that it is the same
+// lock. For a set, the callers fail only if waiting callers hold all the other names too.
 func (l *waitList) refuseNested() {
 	n := &l.nesting
 	if len(n.fresh) == 0 && len(n.carried) == 0 {

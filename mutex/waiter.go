@@ -22,7 +22,7 @@ type waiter struct {
 	result result
 
 	listed     bool // it is in a waitList; guarded by Client.mu
-	background bool // the caller of a set is background work: no guard in outer cancels its contexts
+	background bool // it waits for a Set and carries a guard of that set, but is not canceled with a guard
 }
 
 // finish gives the waiter its result, and wakes it. It must not be called twice.
@@ -76,17 +76,17 @@ func (c *Client) newWaiter(ctx context.Context, o options, t timing) *waiter {
 // maxGrace is how long a Lock keeps waiting beyond WithWait for the response to a request that is in flight.
 const maxGrace = queue.MaxGrace
 
-// caller describes a call of Lock to the queue's rules.
+// caller returns what package queue needs to know about a call of Lock: what the call asks for, and its deadlines.
 func (c *Client) caller(ctx context.Context, now time.Time, o options, t timing) queue.Caller {
 	caller := queue.Caller{Claim: queue.Claim{TTL: t.ttl, MinHold: o.minHold, Metadata: o.metadata}}
-	caller.Leaves, _ = ctx.Deadline()
-	caller.Ends = caller.Leaves
+	caller.Leaves, _ = ctx.Deadline() // the deadline of the wait
+	caller.Ends = caller.Leaves       // the deadline of the work under the lock
 	if o.parent != nil {
 		caller.Ends, _ = o.parent.Deadline()
 	}
 
 	if c.replicas == nil {
-		t.confirm = 0
+		t.confirm = 0 // no time is needed for replicas to confirm the grant
 	}
 	caller.LimitWait(now, o.wait, t.callTimeout(), t.confirm)
 	return caller
