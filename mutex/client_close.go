@@ -47,33 +47,33 @@ func (c *Client) Close(ctx context.Context) error {
 
 	idle := c.waitUntilIdle(ctx)
 	if idle {
-		_ = c.tasks.wait(ctx) // only ctx limits the cleanups
+		_ = c.tasks.wait(ctx) // if ctx is done first, the steps below report what is unfinished
 	}
 	c.finished.Store(true)
 
-	left := append(c.leftBehind(), c.jobsLeftBehind()...)
+	errs := append(c.leftBehind(), c.jobsLeftBehind()...)
 	if err := c.renewer.Close(ctx); err != nil {
-		left = append(left, errors.New("timed out waiting for a renewal"))
+		errs = append(errs, errors.New("timed out waiting for a renewal"))
 	}
 	if err := c.waitForCallbacks(ctx); err != nil {
-		left = append(left, err)
+		errs = append(errs, err)
 	}
 	if closer, ok := store.As[io.Closer](c.store); ok && c.cfg.CloseStore {
 		if err := closer.Close(); err != nil {
-			left = append(left, err)
+			errs = append(errs, err)
 		}
 	}
 
-	for i, err := range left {
-		left[i] = progress.LeaseOnly(err)
+	for i, err := range errs {
+		errs[i] = progress.LeaseOnly(err)
 	}
 	switch {
-	case len(left) == 0:
+	case len(errs) == 0:
 		return nil
 	case ctx.Err() != nil:
-		return fmt.Errorf("mutex: close: %w: %w", call.ContextError(ctx), errors.Join(left...))
+		return fmt.Errorf("mutex: close: %w: %w", call.ContextError(ctx), errors.Join(errs...))
 	}
-	return fmt.Errorf("mutex: close: %w", errors.Join(left...))
+	return fmt.Errorf("mutex: close: %w", errors.Join(errs...))
 }
 
 // isClosing reports whether Close has been called. It does not need Client.mu.
@@ -127,15 +127,16 @@ func (c *Client) waitUntilIdle(ctx context.Context) bool {
 	}
 }
 
-// leftBehind stops renewing the locks that are still held. It returns an error for each of them, and for each release
-// that has failed.
+// leftBehind stops renewing the locks that are still held, and returns an error for each of them. It also returns an
+// error for each unconfirmed release, each lock that was lost during Close, and each failed Lock whose cleanup has not
+// finished.
 func (c *Client) leftBehind() []error {
 	c.mu.Lock()
 	held := slices.Collect(maps.Values(c.held))
 	errs := append(c.cleaner.Errors(), c.failed...)
 	for _, q := range c.sets {
-		for b := range q.trackers {
-			errs = append(errs, cleanupTimedOut(b.Name))
+		for request := range q.trackers {
+			errs = append(errs, cleanupTimedOut(request.Name))
 		}
 	}
 	slices.SortFunc(errs, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })

@@ -14,7 +14,7 @@ import (
 type Health struct {
 	Store       error         // nil if the database responded, and ErrClosed if the client is closed
 	Breaker     breaker.State // the state of the circuit breaker, or the zero State if there is none
-	Held        int           // the number of held locks, including those that are draining
+	Held        int           // the number of held locks, including those that are draining (see [Config].Drain)
 	AtRisk      int           // the number of held locks whose last renewal failed or is not confirmed
 	LastRenewal time.Time     // when a renewal last succeeded, or the zero time if none has
 }

@@ -25,10 +25,11 @@ func (t timing) trust() time.Duration { return t.ttl - t.margin }
 // callTimeout returns the timeout for one call to the store. Three calls fit into the trust window.
 func (t timing) callTimeout() time.Duration { return limits.Call(t.trust()) }
 
-// maxConfirm returns the upper limit for confirm.
+// maxConfirm returns the longest time for which a new lock may wait until the replicas show it.
 func (t timing) maxConfirm() time.Duration { return replicas.MaxWait(t.trust(), t.renew) }
 
-// timing returns the durations for a TTL. Configured durations keep their ratio to Config.TTL.
+// timing returns the durations for a lock with the given TTL. If Config.Renew and Config.Margin are set, they keep
+// their ratio to Config.TTL.
 func (cfg Config) timing(ttl time.Duration) timing {
 	t := timing{ttl: limits.WholeMillis(ttl)}
 	t.drain = max(cmp.Or(cfg.Drain, t.ttl), minDuration)
@@ -55,6 +56,7 @@ func (cfg Config) renewFor(ttl time.Duration) time.Duration {
 	return cfg.scale(cfg.Renew, ttl)
 }
 
+// scale converts d, which was configured for Config.TTL, to the same fraction of ttl.
 func (cfg Config) scale(d, ttl time.Duration) time.Duration {
 	return time.Duration(math.Round(float64(d) * float64(ttl) / float64(cfg.TTL)))
 }

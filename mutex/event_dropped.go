@@ -26,6 +26,7 @@ func (c *Client) newDropWatch() *dropWatch {
 	return d
 }
 
+// watch arranges for d.dropped to be set when g has been garbage collected.
 func (d *dropWatch) watch(g *Guard) {
 	// The cleanup only sets a flag, because it runs on a goroutine of the runtime, outside any synctest bubble.
 	runtime.AddCleanup(g, func(d *dropWatch) { d.dropped.Store(true) }, d)
@@ -43,7 +44,7 @@ func (h *heldLock) reportIfDropped() {
 	}
 }
 
-// origin is the detail of the warning about a dropped guard.
+// origin returns the Err of an evDropped event, which says where the lock was acquired.
 func (d *dropWatch) origin() error {
 	return fmt.Errorf("taken in %s; it is held until Unlock, or for WithMaxHold", d.site())
 }
