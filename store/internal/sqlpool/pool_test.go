@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
@@ -93,6 +94,39 @@ func TestHeldLocksComeFirstInPoolsOfAnySize(t *testing.T) {
 				crowd.Wait()
 			})
 		}
+	}
+}
+
+func TestOnlyASmallPoolEndsARenewalAtItsDeadline(t *testing.T) {
+	const timeout = 9 * time.Second
+	for _, test := range []struct {
+		size     int
+		priority budget.Priority
+		want     time.Duration
+	}{
+		{3, budget.Renewing, limits.Silence},
+		{4, budget.Renewing, timeout},
+		{4, budget.Releasing, limits.Silence},
+		{5, budget.Renewing, timeout},
+		{6, budget.Renewing, limits.Silence},
+	} {
+		bubble(t, fmt.Sprintf("%+v", test), func(t *testing.T) {
+			hang, resume := gate()
+			s := &server{query: func(ctx context.Context, _ string) error { return hang(ctx) }}
+			p := Open(s, Config{Engine: engine, MaxConns: test.size})
+			defer p.Close()
+
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+
+			began := time.Now()
+			err := ask(ctx, p, Call{Priority: test.priority})
+			require.ErrorIs(t, err, store.ErrUnavailable)
+			assert.Equal(t, test.want, time.Since(began))
+
+			resume()
+			assert.NoError(t, ask(t.Context(), p, Call{Priority: test.priority}))
+		})
 	}
 }
 
