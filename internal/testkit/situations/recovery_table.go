@@ -91,14 +91,14 @@ func Selection() []Cell {
 // recoveryLimit returns how soon after the fault all calls must work. The manual names each exception.
 func (c Cell) recoveryLimit() time.Duration {
 	silent := c.fault == drop || c.fault == refuse || c.fault == freeze
-	oneConnection := c.traffic == holder && c.roundTrip == near // its calls do not overlap before the fault
-	severalDead := silent && !oneConnection
-	loginsHang := c.fault == freeze && c.length == long // this too is a failover behind a proxy
+	oneConnection := c.traffic == holder && c.roundTrip == near  // its calls do not overlap before the fault
+	severalDead := silent && !oneConnection && c.length == short // they time out during a longer fault
+	loginsHang := c.fault == freeze && c.length == long          // this too is a failover behind a proxy
 	manyExpired := c.traffic == holder && c.length == long && c.roundTrip == far
 	switch {
 	case c.Pool.Borrowed && loginsHang: // the logins of that pool have no timeout
 		return 30 * time.Second
-	case c.Pool.Borrowed && c.fault == proxiedFailover: // its driver waits 5 s more for a cancellation
+	case c.Pool.Borrowed && c.fault == proxiedFailover && c.length < long: // its driver waits 5 s more for a cancellation
 		return 30 * time.Second
 	case c.fault == proxiedFailover, loginsHang:
 		return 20 * time.Second
@@ -110,8 +110,7 @@ func (c Cell) recoveryLimit() time.Duration {
 
 // keepsLocks reports whether held locks must survive the fault.
 func (c Cell) keepsLocks() bool {
-	fullOfDeadConnections := c.Pool == smallPool && c.fault == proxiedFailover
-	return c.length <= survivable && !fullOfDeadConnections
+	return c.length <= survivable
 }
 
 type fault string
