@@ -42,7 +42,7 @@ func (c *Client) Close(ctx context.Context) error {
 	c.mu.Unlock()
 
 	for _, h := range holds {
-		h.control.Close()
+		h.control.Close() // cancels the guard's context, but keeps the lock
 	}
 
 	idle := c.waitUntilIdle(ctx)
@@ -65,7 +65,7 @@ func (c *Client) Close(ctx context.Context) error {
 	}
 
 	for i, err := range errs {
-		errs[i] = progress.LeaseOnly(err)
+		errs[i] = progress.LeaseOnly(err) // a release with an unknown outcome must not be mistaken for a commit
 	}
 	switch {
 	case len(errs) == 0:
@@ -135,8 +135,8 @@ func (c *Client) leftBehind() []error {
 	held := slices.Collect(maps.Values(c.held))
 	errs := append(c.cleaner.Errors(), c.failed...)
 	for _, q := range c.sets {
-		for request := range q.trackers {
-			errs = append(errs, cleanupTimedOut(request.Name))
+		for bid := range q.trackers {
+			errs = append(errs, cleanupTimedOut(bid.Name))
 		}
 	}
 	slices.SortFunc(errs, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
@@ -149,7 +149,7 @@ func (c *Client) leftBehind() []error {
 
 	slices.SortFunc(held, func(a, b *heldLock) int { return strings.Compare(a.name(), b.name()) })
 	for _, h := range held {
-		h.control.Abandon()
+		h.control.Abandon() // stops the renewals
 
 		what := "is still held"
 		if h.control.State().Unlocked {

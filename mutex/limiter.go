@@ -69,29 +69,29 @@ func (c *Client) wakeLimited() {
 // It also keeps a timer running while requests wait in the limiter. A waiting request is normally woken when a call to
 // the store ends, but those calls may hang.
 func (c *Client) limiterChanged() {
-	a := &c.limiter
-	waiting := a.Waiting() > 0
+	admission := &c.limiter
+	waiting := admission.Waiting() > 0
 	switch {
-	case !waiting && a.probe == nil:
+	case !waiting && admission.probe == nil:
 		return
 	case !waiting:
-		a.probe.Stop()
-		a.probe = nil
-	case a.probe == nil:
-		a.probe = time.AfterFunc(limiter.Slack, func() {
+		admission.probe.Stop()
+		admission.probe = nil
+	case admission.probe == nil:
+		admission.probe = time.AfterFunc(limiter.Slack, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 
 			c.wakeLimited()
-			if a.probe != nil {
-				a.probe.Reset(limiter.Slack)
+			if admission.probe != nil {
+				admission.probe.Reset(limiter.Slack)
 			}
 		})
 	}
 
 	now := time.Now()
-	for i := range a.cpu {
-		a.cpu[i].full.Store(a.Full(now, i))
+	for i := range admission.cpu {
+		admission.cpu[i].full.Store(admission.Full(now, i))
 	}
 }
 
@@ -109,12 +109,12 @@ func (e *rejectedError) Unwrap() error { return errOverloaded }
 // limiterError returns an error if the callers have no lock because the concurrency limiter holds their request back.
 // It returns nil if the limiter is not the reason, or if the store has already reported the outage behind the delay.
 func (l *waitList) limiterError(now time.Time) error {
-	a := &l.client.limiter
+	admission := &l.client.limiter
 	responded := l.last != nil
-	if !a.KeepsBack(now, &l.callers.Ticket, responded) {
+	if !admission.KeepsBack(now, &l.callers.Ticket, responded) {
 		return nil
 	}
-	if !a.Stalls(now) {
+	if !admission.Stalls(now) {
 		return errOverloaded
 	}
 
@@ -134,11 +134,11 @@ func (c *Client) reportOverload(name string, started time.Time, err error) {
 	c.events.emit(evRefused, Event{Name: name, Waited: time.Since(started), Err: errOverloaded})
 
 	now := time.Now().UnixNano()
-	last := c.limiter.warned.Load()
-	if time.Duration(now-last).Abs() < warnEvery {
+	lastWarned := c.limiter.warned.Load()
+	if time.Duration(now-lastWarned).Abs() < warnEvery {
 		return
 	}
-	first := c.limiter.warned.CompareAndSwap(last, now) // of several concurrent callers, only one logs
+	first := c.limiter.warned.CompareAndSwap(lastWarned, now) // of several concurrent callers, only one logs
 	if first {
 		c.events.warn("the store is overloaded, and callers are rejected")
 	}

@@ -114,7 +114,7 @@ func (n *nesting) index(set *Set) {
 				continue
 			}
 			if set != nil && w.background && !set.coveredBy(w.outer) {
-				n.unsure = true
+				n.unsure = true // lets [waitList.warnNested] warn of a possible deadlock
 				break
 			}
 
