@@ -56,9 +56,9 @@ func (g *Guard) tie(part *Guard) {
 	// ends.
 	if j != nil {
 		c.dependents.add(j, all)
-		if outer := j.lock.composite; outer != nil {
-			outer.dependents.add(j, all)
-			if loss := outer.loss(); loss != nil {
+		if outerComposite := j.lock.composite; outerComposite != nil {
+			outerComposite.dependents.add(j, all)
+			if loss := outerComposite.loss(); loss != nil {
 				all.lose(loss) // the outer lock was already lost
 			}
 		}
@@ -87,7 +87,7 @@ func (all *composite) lose(loss *LostError) {
 	all.lost = loss
 	err := error(loss)
 	for _, c := range all.own {
-		c.shared.PartLoss.Store(&err)
+		c.shared.PartLoss.Store(&err) // package mutex reads this when the part is released
 	}
 
 	all.dependents.lose(loss)

@@ -134,6 +134,7 @@ func (r *Renewer) add(l *lease) error {
 	}
 
 	if r.plan.size == 0 {
+		// Timers stand still during a suspend, so watch the clock for as long as there are leases.
 		r.unwatch = r.clock.Watch(l.entry.Margin, r.reschedule)
 	}
 
@@ -174,7 +175,7 @@ func (r *Renewer) drop(l *lease) {
 	if r.plan.size == 0 {
 		r.wake = never
 		r.timer.Stop()
-		r.unwatch()
+		r.unwatch() // stops watching the clock for jumps
 	}
 }
 
@@ -335,16 +336,16 @@ func (r *Renewer) report(leases []*lease, sent clock.Instant, end callEnd, resul
 	}
 
 	for i, l := range leases {
-		switch why := results[i].Err; {
-		case why == nil || l.schedule.removed.Load():
-		case errors.Is(why, store.ErrLost):
-			r.lose(l, guard.ReasonFor(l.entry.Claim.Owner, results[i].Lease), why)
+		switch leaseErr := results[i].Err; {
+		case leaseErr == nil || l.schedule.removed.Load():
+		case errors.Is(leaseErr, store.ErrLost):
+			r.lose(l, guard.ReasonFor(l.entry.Claim.Owner, results[i].Lease), leaseErr)
 		case end != late: // A late call was already reported as failed when it timed out.
-			l.Failed(why)
+			l.Failed(leaseErr)
 			outcomes[i].verdict = failed
 			outcomes[i].failure = failure{
 				left:     l.Remaining(),
-				after:    call.RetryAfter(why),
+				after:    call.RetryAfter(leaseErr),
 				timedOut: errors.Is(err, store.ErrLimit),
 			}
 		}

@@ -81,6 +81,8 @@ func (s *Store) newStarter() call.Starter {
 	return call.Starter{StartAcquire: st.startAcquire, StartRelease: st.startRelease}
 }
 
+// startAcquire is the nonblocking form of [Store.Acquire]. It passes c on to the wrapped store, or ends c with an error
+// if the breaker refuses the call.
 func (s starter) startAcquire(c *call.Acquisition) {
 	t, admitted := s.breaker.admitClaim(c.Claims[0])
 	if !admitted {
@@ -89,7 +91,7 @@ func (s starter) startAcquire(c *call.Acquisition) {
 	}
 
 	if t != nil {
-		c.AddObserver(t)
+		c.AddObserver(t) // t reports the outcome to the breaker
 	}
 
 	s.inner.StartAcquire(c)

@@ -137,7 +137,8 @@ func verdict(err, cancelCause error) error {
 	return errNeutral // the caller has given up
 }
 
-// conclude counts the first verdict on the call, and ignores later ones.
+// conclude counts the first verdict on the call, and ignores later ones. A verdict is nil for a success, [errNeutral]
+// if the call says nothing about the store, and otherwise the failure.
 func (t *trial) conclude(verdict error) {
 	alreadyConcluded := t.concluded.Swap(true)
 	if alreadyConcluded {
@@ -185,6 +186,7 @@ func (s *Store) countWhileClosed(phaseAtStart *Phase, verdict error) {
 		}
 	}
 
+	// The call has already been made, but gobreaker accepts a verdict only through the function that Allow returns.
 	report, err := s.cb.Allow()
 	if err == nil {
 		report(verdict)

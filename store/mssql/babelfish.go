@@ -65,7 +65,7 @@ func (p *pool) variant() variant {
 // two seconds of CPU time. A process that polls such a server should not call [Store.CloseIdleConnections] between its
 // attempts. The first call takes a round trip. If that fails, the result is false.
 func (s *Store) ReconnectIsExpensive(ctx context.Context) bool {
-	texts, err := s.pool.texts(ctx, budget.Ordinary)
+	texts, err := s.pool.loadBatches(ctx, budget.Ordinary)
 	return err == nil && texts.variant.compilesAnew
 }
 
@@ -158,9 +158,9 @@ WHERE LeaseName {= c.n}
 // servers. Each Babelfish session has its own parser, which is slow the first time that it sees a kind of statement.
 // That is most of the cost of a new session, and a ping does not reveal it.
 func warmParser(ctx context.Context, conn *sql.Conn) error {
-	var property sql.NullString
-	err := selectOne(ctx, conn, &property, `SELECT `+variantSQL+` WHERE 1 = @p1;`, 1)
-	v := variantOf(property.String)
+	var variantProperty sql.NullString
+	err := selectOne(ctx, conn, &variantProperty, `SELECT `+variantSQL+` WHERE 1 = @p1;`, 1)
+	v := variantOf(variantProperty.String)
 	if err != nil || !v.compilesAnew {
 		return err
 	}

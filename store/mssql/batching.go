@@ -53,7 +53,7 @@ func newOperation[R, A any](p *pool, op string, priority budget.Priority,
 		Name:     func(r R) string { return claimOf(r).Name },
 		Many:     func(requests []R) sqlpool.Exchange[A] { return many(p.batches.Load(), requests) },
 		Prepare: func(ctx context.Context) error {
-			_, err := p.texts(ctx, priority)
+			_, err := p.loadBatches(ctx, priority)
 			return err
 		},
 		// A lone caller is sent on its own while the collation is unknown, so that the first lock of a program does

@@ -20,16 +20,18 @@ import (
 // Package doctor has the steps that all stores share. The steps added here cover the statements that the shared steps
 // never send, and the statements whose errors the store normally ignores.
 func (s *Store) tryLocks(ctx context.Context, began time.Time) []store.Finding {
-	if _, err := s.pool.texts(ctx, budget.Ordinary); err != nil {
+	// Fill s.pool.batches first, because the steps below expect the batched statements to be there.
+	if _, err := s.pool.loadBatches(ctx, budget.Ordinary); err != nil {
 		return []store.Finding{servererr.FailedCheck("locks", err)}
 	}
 
-	earlier := s.pool.rejectedHint.Load()
+	// Remember the last error about a rejected query hint, so that the summary reports only a new one.
+	earlierHintErr := s.pool.rejectedHint.Load()
 	return doctor.Target{
 		Store:   s.forTrial(s.operations),
 		Batched: s.forTrial(s.alwaysBatched()),
 		InTx:    s.inTx,
-		Summary: func() store.Finding { return s.diagnoseHints(earlier) },
+		Summary: func() store.Finding { return s.diagnoseHints(earlierHintErr) },
 		Began:   began,
 		More: []doctor.Step{
 			{Check: "next waiter", Proves: "its row is written and updated", Batches: true, Try: tryNextWaiter},
@@ -56,11 +58,11 @@ func (s *Store) inTx(ctx context.Context, f func(tx any) error) error {
 	return err
 }
 
-// diagnoseHints reports whether the server has rejected a query hint during [Store.tryLocks]. The parameter earlier is
-// the value that s.pool.rejectedHint had beforehand, and may be nil.
-func (s *Store) diagnoseHints(earlier *error) store.Finding {
+// diagnoseHints reports whether the server has rejected a query hint during [Store.tryLocks]. earlierHintErr is the
+// value that s.pool.rejectedHint had beforehand, and may be nil.
+func (s *Store) diagnoseHints(earlierHintErr *error) store.Finding {
 	f := store.Finding{Check: "hints", Found: "the server has rejected none"}
-	if err := s.pool.rejectedHint.Load(); err != earlier {
+	if err := s.pool.rejectedHint.Load(); err != earlierHintErr {
 		f.Found = fmt.Sprintf("a fallback replaced a statement whose hints the server has rejected: %v", *err)
 		f.Remedy = "locks stay safe, but need more round trips under load; " +
 			"please report this error with the server's version"
@@ -97,8 +99,8 @@ func (o operations) alwaysBatched() operations {
 func tryNextWaiter(ctx context.Context, scratch *doctor.Scratch) error {
 	s := scratch.Store.(*Store)
 	next := scratch.Claim()
-	scratch.MayWrite(next.Place(), next.Owner)
-	row, err := s.nextWaiters.Do(ctx, lineUpdate{
+	scratch.MayWrite(next.Place(), next.Owner) // Place is the name of the next-waiter row
+	written, err := s.nextWaiters.Do(ctx, lineUpdate{
 		nextWaiter: next.Place(),
 		owner:      next.Owner,
 		at:         time.Now(),
@@ -108,15 +110,15 @@ func tryNextWaiter(ctx context.Context, scratch *doctor.Scratch) error {
 		return err
 	}
 
-	later, err := s.pollTimes.Do(ctx, lineUpdate{
+	updated, err := s.pollTimes.Do(ctx, lineUpdate{
 		nextWaiter: next.Place(),
 		owner:      scratch.Claim().Owner,
-		at:         row.now.Add(time.Second),
+		at:         written.now.Add(time.Second),
 	})
 	if err != nil {
 		return err
 	}
-	if later.lease.Owner != next.Owner || !later.lease.Renewed.After(row.lease.Renewed) {
+	if updated.lease.Owner != next.Owner || !updated.lease.Renewed.After(written.lease.Renewed) {
 		return errors.New("the next-waiter row does not show its owner and the next poll")
 	}
 	return nil
@@ -149,13 +151,15 @@ func (s *Store) tryConfirmation(ctx context.Context, scratch *doctor.Scratch) er
 		return err
 	}
 
-	l, err := s.pool.Look(ctx, []store.Lease{grant, {Name: grant.Name, Owner: scratch.Claim().Owner}}, true)
+	const newlyGranted = true
+	ofOtherOwner := store.Lease{Name: grant.Name, Owner: scratch.Claim().Owner}
+	seen, err := s.pool.Look(ctx, []store.Lease{grant, ofOtherOwner}, newlyGranted)
 	if err != nil {
 		return err
 	}
 
-	forHolder := l.Expires[0]
-	forOther := l.Expires[1]
+	forHolder := seen.Expires[0]
+	forOther := seen.Expires[1]
 	if !forHolder.Equal(grant.Expires) || !forOther.IsZero() {
 		return fmt.Errorf("a lock until %v was confirmed until %v for its holder, and until %v for another owner",
 			grant.Expires, forHolder, forOther)

@@ -35,7 +35,7 @@ func withTable(t *testing.T, f func(*testing.T, *mssqlsim.Server, *Store)) {
 
 // everyStatement returns a match for each statement of a store. It uses reflection, so that it finds new statements too.
 func everyStatement(t *testing.T, s *Store) map[string]tds.Match {
-	many, err := s.pool.texts(t.Context(), budget.Ordinary)
+	many, err := s.pool.loadBatches(t.Context(), budget.Ordinary)
 	require.NoError(t, err)
 	matches := map[string]tds.Match{}
 	for _, group := range []any{*s.sql, *many, struct{ listRange text }{s.table.text(rangeSQL)}} {

@@ -231,7 +231,7 @@ func (s *Store) Survey(ctx context.Context, names []string) (store.Survey, error
 		return store.Survey{}, err
 	}
 
-	texts, err := s.pool.texts(ctx, budget.Ordinary)
+	texts, err := s.pool.loadBatches(ctx, budget.Ordinary)
 	if err != nil {
 		return store.Survey{}, err
 	}
@@ -240,6 +240,7 @@ func (s *Store) Survey(ctx context.Context, names []string) (store.Survey, error
 	spell := func(name string) string { return name }
 	needsEscape := func(name string) bool { return strings.ContainsAny(name, `"\`) }
 	if !texts.variant.decodesJSON && slices.ContainsFunc(names, needsEscape) {
+		// Babelfish does not decode escapes in JSON, so send stand-ins for quotes and backslashes.
 		statement = &texts.surveyMasked
 		spell = mask.Replace
 	}
@@ -310,7 +311,7 @@ func (s *Store) freeNames(ctx context.Context, names []string) (free []string, _
 		}
 	}
 
-	texts, err := s.pool.texts(ctx, budget.Ordinary)
+	texts, err := s.pool.loadBatches(ctx, budget.Ordinary)
 	if err != nil {
 		return nil, err
 	}

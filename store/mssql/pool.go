@@ -95,21 +95,21 @@ func resetIfNeeded(ctx context.Context, conn *sql.Conn, failed bool) error {
 	})
 }
 
-// texts returns the batched statements. They depend on the collation of the name column, which the first call reads
-// from the server.
-func (p *pool) texts(ctx context.Context, priority budget.Priority) (*batches, error) {
+// loadBatches returns the batched statements, and caches them in p.batches. They depend on the collation of the name
+// column, which it reads from the server if the cache is empty or stale.
+func (p *pool) loadBatches(ctx context.Context, priority budget.Priority) (*batches, error) {
 	if b := p.batches.Load(); b != nil && !p.stale.Load() {
 		return b, nil
 	}
 
-	var collation, property sql.NullString
+	var collation, variantProperty sql.NullString
 	query := sqlpool.Call{
 		Op:       "read the collation of the names",
 		Priority: priority,
 		SQL:      collationSQL,
 		Args:     []any{nvarchar(p.table.String())},
 	}
-	err := p.Query(ctx, query, keepRows, sqlpool.Into(&collation, &property))
+	err := p.Query(ctx, query, keepRows, sqlpool.Into(&collation, &variantProperty))
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (p *pool) texts(ctx context.Context, priority budget.Priority) (*batches, e
 		return nil, err
 	}
 
-	b := newBatches(p.table, variantOf(property.String), collation.String)
+	b := newBatches(p.table, variantOf(variantProperty.String), collation.String)
 	p.batches.Store(b)
 	p.stale.Store(false)
 	return b, nil

@@ -40,24 +40,24 @@ func (s *sockets) DialContext(ctx context.Context, network, address string) (net
 		return nil, err
 	}
 
-	one := &socket{Conn: conn, limit: c.readLimit, unlockHello: func() {}}
+	sock := &socket{Conn: conn, limit: c.readLimit, unlockHello: func() {}}
 	if s.hello != nil {
-		s.hello.Lock()
-		one.unlockHello = sync.OnceFunc(s.hello.Unlock)
+		s.hello.Lock() // protects the shared TLS configuration until the socket is first written to, or closed
+		sock.unlockHello = sync.OnceFunc(s.hello.Unlock)
 	}
 
-	one.unregister = func() { c.open.remove(one) }
-	c.open.add(one) // this comes last, because the connector may close the socket at once
+	sock.unregister = func() { c.open.remove(sock) }
+	c.open.add(sock) // this comes last, because the connector may close the socket at once
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		_ = one.Close()
+		_ = sock.Close()
 		return nil, net.ErrClosed
 	}
 
-	s.open = append(s.open, one)
-	return one, nil
+	s.open = append(s.open, sock)
+	return sock, nil
 }
 
 // close closes all sockets, which interrupts any read of the driver.
@@ -119,9 +119,9 @@ func (s *sockets) ended() bool {
 func (s *sockets) used() *socket {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, one := range slices.Backward(s.open) {
-		if !one.shut.Load() {
-			return one
+	for _, sock := range slices.Backward(s.open) {
+		if !sock.shut.Load() {
+			return sock
 		}
 	}
 	if len(s.open) > 0 {
@@ -232,6 +232,7 @@ func (s *socket) Read(b []byte) (int, error) {
 	n, err := s.Conn.Read(b)
 	s.reading.Store(false)
 
+	// Record the duration of the first read only. It counts as at least 1 ns, because 0 means that there was none.
 	s.firstRead.CompareAndSwap(0, max(1, int64(time.Since(began))))
 	if err != nil {
 		s.failed.Store(true)
