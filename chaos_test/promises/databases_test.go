@@ -85,13 +85,13 @@ func openGroup(t *testing.T) *database {
 	}
 	var cfg mssql.Config
 	for _, name := range []string{"a", "b"} {
-		replica := sql.OpenDB(connector(g.NodeDSN(name, "ApplicationIntent=ReadOnly")))
+		replica := sql.OpenDB(unrecycled{connector(g.NodeDSN(name, "ApplicationIntent=ReadOnly"))})
 		closeLater(t, replica)
 		cfg.ReplicaDBs = append(cfg.ReplicaDBs, replica)
 	}
 	st, err := mssql.OpenConnector(connector(g.DSN()), cfg)
 	require.NoError(t, err)
-	db := newDatabase(t, st, sql.OpenDB(connector(g.DSN())))
+	db := newDatabase(t, st, sql.OpenDB(unrecycled{connector(g.DSN())}))
 	db.app.SetMaxIdleConns(0) // They would not outlive a failover.
 	require.NoError(t, st.EnsureSchema(t.Context()))
 	require.NoError(t, g.WaitApplied(t.Context(), "b"))
