@@ -143,6 +143,7 @@ func TestRenewalsSurviveFailedLoginsAndDeadConnections(t *testing.T) {
 			require.Eventually(t, func() bool { return postgres.Connections(s) == 1 }, time.Minute, 10*time.Millisecond, "the surplus stays")
 			burst()
 			postgres.Settle(s)
+			postgres.AwaitWaiters(s) // otherwise both renewals could open a connection, and both would hang in the next round
 			failing.Store(false)
 
 			for range 2 { // one renewal hangs on the connection that the previous round has opened

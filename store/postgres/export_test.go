@@ -79,6 +79,10 @@ func Settle(s *Store) {
 	}
 }
 
+// AwaitWaiters waits until earlier calls have stopped looking for a connection. Their search can outlast them, and then
+// takes an idle connection for a moment. No call may be running.
+func AwaitWaiters(s *Store) { s.pool.waiters.running.Wait() }
+
 // LeaveOneConnection keeps all other connections of the store busy until the test ends.
 func LeaveOneConnection(t *testing.T, s *Store) {
 	t.Helper()
