@@ -54,6 +54,7 @@ func (l *waitList) refuse(err error, callers ...*queue.Caller) {
 	}
 }
 
+// refuseAll ends the wait of every caller with err.
 func (l *waitList) refuseAll(err error) {
 	for caller := l.callers.First(); caller != nil; caller = l.callers.First() {
 		l.refuse(err, caller)

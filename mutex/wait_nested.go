@@ -84,6 +84,7 @@ func (n *nesting) add(w *waiter) {
 	n.fresh[w] = struct{}{}
 }
 
+// remove stops tracking a caller, and forgets each guard that no other waiting caller carries.
 func (n *nesting) remove(w *waiter) {
 	delete(n.fresh, w)
 	for _, g := range w.outer {

@@ -97,6 +97,7 @@ func (s starter) startAcquire(c *call.Acquisition) {
 	s.inner.StartAcquire(c)
 }
 
+// startRelease is the nonblocking form of [Store.Release]. The breaker never refuses it.
 func (s starter) startRelease(c *call.Batch) {
 	t := s.breaker.admitHeld()
 	if t != nil {

@@ -19,6 +19,7 @@ type operations struct {
 	finishes         *sqlpool.Operation[store.Claim, resultRow]
 }
 
+// newOperations creates the operations of a store. Each has one statement for a single call, and one for a batch.
 func newOperations(p *pool, sql *statements) operations {
 	claim := func(c store.Claim) store.Claim { return c }
 

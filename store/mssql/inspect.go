@@ -151,11 +151,12 @@ func prefixBounds(prefix string) (low, high string, ok bool) {
 	return low, high, ok
 }
 
-// breakRow takes a live lease away from the claim's owner, or deletes the row if [Store.Finish] has left it. It returns
-// the row, or the zero Lease if the owner has no live row.
+// breakRow changes the owner ID of c's live lease to [store.BrokenOwner], so that its next renewal fails. The name
+// stays locked, which gives the holder time to stop. If the work has already finished, breakRow deletes the row
+// instead. It returns the row, or the zero Lease if the owner has no live row.
 func (s *Store) breakRow(ctx context.Context, c store.Claim) (store.Lease, error) {
 	if store.IsFinished(c.Owner) {
-		return s.reopen(ctx, c)
+		return s.deleteFinished(ctx, c)
 	}
 	query := sqlpool.Call{
 		Op:     "break",
@@ -167,9 +168,9 @@ func (s *Store) breakRow(ctx context.Context, c store.Claim) (store.Lease, error
 	return row.lease, err
 }
 
-// reopen deletes a row that keeps a name locked although nobody is working, as during a minimum hold (see
+// deleteFinished deletes a row that keeps a name locked although nobody is working, as during a minimum hold (see
 // [store.Finisher]) or the pause of a job. It returns the deleted row, or the zero Lease if it has deleted nothing.
-func (s *Store) reopen(ctx context.Context, c store.Claim) (store.Lease, error) {
+func (s *Store) deleteFinished(ctx context.Context, c store.Claim) (store.Lease, error) {
 	row, err := s.get(ctx, c.Name)
 	if err != nil || row.Name == "" {
 		return row, err

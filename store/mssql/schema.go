@@ -223,6 +223,7 @@ type column struct {
 	generated int // nonzero if the server fills the column for a ledger or for system versioning
 }
 
+// readColumns reads the definitions of the lock table's columns from the catalog.
 func (s *Store) readColumns(ctx context.Context) (list []column, err error) {
 	err = s.queryCatalog(ctx, columnsSQL, func(rows *sql.Rows) error {
 		var c column
@@ -313,6 +314,7 @@ type settings struct {
 	babelfish   bool // the server is PostgreSQL with Babelfish
 }
 
+// readSettings reads the database options that affect the store.
 func (s *Store) readSettings(ctx context.Context) (set settings, err error) {
 	err = s.queryCatalog(ctx, databaseSQL, sqlpool.Into(
 		&set.level,
