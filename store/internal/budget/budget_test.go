@@ -127,6 +127,15 @@ func TestQuietProcess(t *testing.T) {
 		p.calls.Wait()
 		assert.Equal(t, 2, p.read(&p.logins))
 	})
+	bubble(t, "a queue of quick calls leaves the probe to a stall", func(t *testing.T, p *pool) {
+		p.start(statement{takes: Patience / 2})
+		p.hang(2, Call{}) // the second runs out of patience before the first is overdue
+
+		waited := p.do(t.Context(), quick)
+
+		assert.Less(t, waited, LongStall)
+		assert.Equal(t, 3, p.read(&p.logins))
+	})
 	bubble(t, "an idle store does no work", func(t *testing.T, p *pool) {
 		p.start(quick)
 		time.Sleep(time.Hour)
