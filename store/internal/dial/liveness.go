@@ -62,9 +62,9 @@ type Monitor struct {
 // NewMonitor returns a Monitor whose pings end when life is canceled.
 //
 // takeIdle takes the idle connections out of the pool, and returns a Ping for each of them. It also reports whether the
-// pool has reached its maximum size. It should leave the connections that have responded after since, which is when the
-// latest call began. They have outlived whatever has hit the overdue calls, and while they were away for a ping, the
-// next call would open one more connection to a server that is already slow.
+// pool has reached its maximum size. It should leave the connections that have responded after since. They have outlived
+// whatever has hit the overdue calls, and while they were away for a ping, the next call would open one more connection
+// to a server that is already slow.
 func NewMonitor(life context.Context, takeIdle func(since time.Time) (pings []Ping, full bool)) *Monitor {
 	return &Monitor{life: life, takeIdle: takeIdle, taking: make(chan struct{}, 1), overdue: minOverdue}
 }
@@ -105,14 +105,14 @@ func (m *Monitor) Check(began time.Time) {
 	// The timer of Watch and the budget's probe often get here together. The second of them must wait until the first has
 	// taken the idle connections, or the probe could get a dead one.
 	m.taking <- struct{}{}
-	latest, due := m.beginCheck(began)
+	since, due := m.beginCheck(began)
 	if !due {
 		<-m.taking
 		return
 	}
 	defer m.pings.Done()
 
-	pings, full := m.takeIdle(latest)
+	pings, full := m.takeIdle(since)
 	<-m.taking
 	if len(pings) == 0 {
 		return
@@ -139,8 +139,8 @@ func (m *Monitor) Check(began time.Time) {
 }
 
 // beginCheck reports whether a check is due for a call that began at the given time. If so, it adds the check to m.pings,
-// and returns when the latest call began.
-func (m *Monitor) beginCheck(began time.Time) (latest time.Time, due bool) {
+// and returns the time after which a response shows that a connection is alive.
+func (m *Monitor) beginCheck(began time.Time) (since time.Time, due bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -150,8 +150,12 @@ func (m *Monitor) beginCheck(began time.Time) (latest time.Time, due bool) {
 
 	m.checked = time.Now()
 	m.pings.Add(1)
-	if began.After(m.latest) {
-		m.latest = began
+
+	// The network may have failed as late as when the call's response was due. A connection that responded between the
+	// start of the call and that moment can be dead too.
+	responseDue := began.Add(m.overdue / 2)
+	if responseDue.After(m.latest) {
+		return responseDue, true
 	}
 	return m.latest, true
 }

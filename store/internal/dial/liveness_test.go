@@ -89,6 +89,24 @@ func TestNoCheckReturnsWhileDeadConnectionsAreInThePool(t *testing.T) {
 	})
 }
 
+func TestOnlyALateResponseSparesAConnectionItsPing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip = 40 * time.Millisecond
+		var since time.Time
+		m := NewMonitor(t.Context(), func(at time.Time) ([]Ping, bool) {
+			since = at
+			return nil, false
+		})
+		call(m, roundTrip)
+
+		began := time.Now()
+		call(m, time.Second)
+		m.Stop()
+
+		assert.WithinRange(t, since, began.Add(roundTrip), began.Add(2*roundTrip))
+	})
+}
+
 func TestStopWaitsForPings(t *testing.T) {
 	for full, timeout := range map[bool]time.Duration{false: limits.Silence, true: fullPoolTimeout} {
 		synctest.Test(t, func(t *testing.T) {
