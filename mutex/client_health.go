@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/client/progress"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/breaker"
 )
@@ -53,7 +54,7 @@ func (c *Client) Health(ctx context.Context) Health {
 // probeStore returns nil if the store responds to a Release.
 func (c *Client) probeStore(ctx context.Context) error {
 	nothing := store.Claim{Name: "leasehold/health", Owner: store.NewOwner("health")}
-	results, err := c.probes.Release(ctx, healthTimeout, []store.Claim{nothing}, nil)
+	results, err := c.probes.Release(call.WithoutRow(ctx), healthTimeout, []store.Claim{nothing}, nil)
 	if err == nil {
 		err = results[0].Err
 	}

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
@@ -17,6 +19,8 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
 	"github.com/aaravsoft/leasehold/internal/testkit/proxy"
 	"github.com/aaravsoft/leasehold/internal/testkit/situations"
+	"github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -43,6 +47,35 @@ func TestRecovery(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { newFleet(t, 16).Recover(t, cell) })
 		})
 	}
+}
+
+func TestHealthDoesNotWaitForTheReleasesOfLostLocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fleet := newFleet(t, 1)
+		fleet.Proxy.Delay(30*time.Millisecond, 30*time.Millisecond)
+		st := fleet.Open(situations.Pool{MaxConns: 10})
+		locks, err := mutex.New(st, mutex.Config{})
+		require.NoError(t, err)
+		defer locks.Close(t.Context())
+
+		var releases sync.WaitGroup
+		defer releases.Wait()
+		releaseLost := func() {
+			claims := make([]store.Claim, 100)
+			for i := range claims {
+				claims[i] = store.Claim{Name: fmt.Sprint("order/", i), Owner: "a"}
+			}
+			_, err := st.Release(t.Context(), claims)
+			assert.NoError(t, err)
+		}
+
+		releases.Go(releaseLost)
+		time.Sleep(time.Second) // these are now being retried one by one
+		releases.Go(releaseLost)
+		synctest.Wait() // the health check joins their batch
+
+		assert.NoError(t, locks.Health(t.Context()).Store)
+	})
 }
 
 // newFleet starts a server. maxIdle is how many connections each pool of the application keeps.
