@@ -54,7 +54,8 @@ func (w *write) resume(ctx context.Context, c entry, a attempt, err error) (atte
 func exchange(b batchText, claims ...entry) sqlpool.Exchange[attempt] {
 	q := newRequest(claims)
 	return sqlpool.Exchange[attempt]{
-		SQL: func(time.Duration) string { return q.with(b) },
+		SQL:     func(time.Duration) string { return q.with(b) },
+		Granted: func(i int, a *attempt) bool { return isOwner(claims[i], *a) },
 		Scan: func(rows *sql.Rows, results []*attempt) error {
 			attempts, err := q.scan(rows)
 			for i := range attempts {

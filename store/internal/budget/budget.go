@@ -71,6 +71,10 @@ type Budget struct {
 type Turn struct {
 	Call
 
+	// Granted is set by the caller before [Budget.Leave] if its statement has granted a lock. That proves that the server
+	// commits.
+	Granted bool
+
 	arrived     time.Time
 	longestWait time.Duration // for connections that hang
 	admitted    chan struct{} // closed when a waiting call may start

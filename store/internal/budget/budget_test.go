@@ -61,6 +61,7 @@ type statement struct {
 	takes  time.Duration
 	until  time.Time // the end of a stall
 	claims int
+	grants bool
 	err    error
 }
 
@@ -77,6 +78,7 @@ func (p *pool) do(ctx context.Context, s statement) time.Duration {
 		})
 		time.Sleep(max(s.takes, time.Until(s.until)))
 		p.change(func() { p.inUse-- })
+		turn.Granted = s.grants
 		p.Leave(turn, s.claims, s.err)
 	}
 	return waited
@@ -175,6 +177,12 @@ func TestCallsBehindHangingCalls(t *testing.T) {
 		assert.Zero(t, p.do(t.Context(), statement{}))
 		assert.Equal(t, 2, p.read(&p.logins))
 	})
+	bubble(t, "after a grant, another dead connection gets another probe", func(t *testing.T, p *pool) {
+		for range 3 {
+			p.hang(1, Call{})
+			assert.Equal(t, Patience, p.do(t.Context(), statement{claims: 1, grants: true}))
+		}
+	})
 	bubble(t, "locked rows do not keep out other calls", func(t *testing.T, p *pool) {
 		p.hang(5, Call{WaitsForRow: true})
 		assert.Equal(t, Patience, p.do(t.Context(), statement{}))
@@ -230,6 +238,7 @@ func TestCallsThatSucceedInACommitStallEarnNoConnection(t *testing.T) {
 		"read":    {Call: Call{Read: true}},
 		"cleanup": {Call: Call{Priority: Releasing}, claims: 1},
 		"sweep":   {},
+		"refusal": {claims: 1},
 	} {
 		bubble(t, name, func(t *testing.T, p *pool) {
 			p.hang(1, Call{})
