@@ -4,6 +4,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -139,11 +140,32 @@ func paused(pauses []Pause, a, b string, from, to time.Duration) time.Duration {
 	return sum
 }
 
+// inGrantOrder is like [Lives], but if a client was paused between the store's response and the return of Lock, its grant
+// has the time of that response. Other clients may have had the lock during the pause.
+func inGrantOrder(h history.History, pauses []Pause) []Life {
+	responded := map[string]time.Duration{} // by owner
+	for _, e := range h.Events {
+		if e.Kind == history.Responded && e.Op == history.Acquire && e.Class == "" {
+			responded[e.Owner] = e.At
+		}
+	}
+
+	lives := Lives(h)
+	for i, l := range lives {
+		at, ok := responded[l.Owner]
+		if ok && paused(pauses, l.Client, l.Client, at, l.At) > 0 {
+			lives[i].At = at
+		}
+	}
+	slices.SortStableFunc(lives, func(a, b Life) int { return cmp.Compare(a.At, b.At) })
+	return lives
+}
+
 // TokensGrow finds grants whose token is not greater than that of every earlier grant of the name. It assumes that Lock
-// returns grants in the order in which they were made. This holds where guards do not overlap.
-func TokensGrow(h history.History) []Violation {
+// returns grants in the order in which they were made, except in a paused client. This holds where guards do not overlap.
+func TokensGrow(h history.History, pauses ...Pause) []Violation {
 	var found []Violation
-	for name, lives := range byName(Lives(h)) {
+	for name, lives := range byName(inGrantOrder(h, pauses)) {
 		greatest := lives[0]
 		for _, l := range lives[1:] {
 			if l.Token <= greatest.Token {
@@ -161,9 +183,9 @@ func TokensGrow(h history.History) []Violation {
 
 // StaleWrites finds writes that the protected resource accepted after a write of a later grant. It looks only at the
 // order of grants, not at tokens.
-func StaleWrites(h history.History) []Violation {
+func StaleWrites(h history.History, pauses ...Pause) []Violation {
 	order := map[call]int{}
-	for i, l := range Lives(h) {
+	for i, l := range inGrantOrder(h, pauses) {
 		order[call{l.Client, l.ID}] = i
 	}
 	var found []Violation

@@ -76,6 +76,23 @@ func TestTokensAndWrites(t *testing.T) {
 	assert.Empty(t, check.StaleWrites(refused.history()))
 }
 
+func TestGrantOfAPausedClientKeepsItsPlace(t *testing.T) {
+	pause := check.Pause{Client: "a", From: 10 * ms, To: 1500 * ms}
+	returnsLate := func(token uint64) history.History {
+		s := newStory().asks(0, history.Acquire, "a/1", "", nil)
+		s.of(1100*ms, history.Grant, "b", 5)
+		s.of(1200*ms, history.Write, "b", 5)
+		s.of(1500*ms, history.Grant, "a", token)
+		s.of(1501*ms, history.Write, "a", token)
+		return s.history()
+	}
+
+	assert.Empty(t, check.TokensGrow(returnsLate(4), pause))
+	assert.Len(t, check.TokensGrow(returnsLate(4)), 1, "no pause explains the order")
+	assert.Len(t, check.TokensGrow(returnsLate(6), pause), 1, "the earlier grant has the greater token")
+	assert.Len(t, check.StaleWrites(returnsLate(4), pause), 1)
+}
+
 func TestFreeAgain(t *testing.T) {
 	s := newStory().of(0, history.Call, "a", 0).of(1*ms, history.Call, "end", 0).of(2*ms, history.Refused, "end", 0)
 	assert.Len(t, check.FreeAgain(s.history(), "end"), 1)
