@@ -13,8 +13,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
         with:
           go-version: 1.26.x
       - run: sudo apt-get update && sudo apt-get install -y postgresql pgbouncer mariadb-server galera-4 rsync
@@ -27,8 +27,8 @@ jobs:
       LEASEHOLD_POSTGRES_BIN: /nonexistent
       LEASEHOLD_MYSQL_BIN: /nonexistent
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
         with:
           go-version: stable
       - run: go test ./...
@@ -38,8 +38,8 @@ jobs:
     env:
       LEASEHOLD_MYSQL_REQUIRED: "1"
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
         with:
           go-version: 1.26.x
       - run: |
@@ -59,8 +59,8 @@ jobs:
       PGUSER: ""
       PGPASSWORD: ""
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
         with:
           go-version: 1.26.x
       - if: runner.os == 'macOS'
@@ -95,8 +95,8 @@ jobs:
       GODEBUG: x509negativeserial=1 # some images give their certificate a negative serial number, which Go rejects
       LEASEHOLD_MSSQL_DSN: sqlserver://sa:Leasehold-Test1@localhost:1433?database=${{ matrix.database }}&encrypt=true&TrustServerCertificate=true
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
         with:
           go-version: 1.26.x
       - name: Create a database that locks like Azure SQL Database
