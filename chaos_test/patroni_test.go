@@ -24,7 +24,7 @@ var patroniFlag = flag.Bool("chaos.patroni", false, "run TestPatroni, which need
 const patroniTTL = 2 * time.Minute
 
 // TestPatroni runs a drill with a fixed sequence of operations on a cluster that real Patroni manages. It also logs the figures
-// that README.md gives: how long grants pause, and which locks survive.
+// that docs/failover.md gives: how long grants pause, and which locks survive.
 func TestPatroni(t *testing.T) {
 	if !*patroniFlag {
 		t.Skip("it waits for Patroni's timeouts, which takes minutes: set -chaos.patroni")

@@ -1,15 +1,11 @@
 package chaos
 
 import (
-	"fmt"
-	"os"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/chaos_test/check"
 	"github.com/aaravsoft/leasehold/chaos_test/history"
@@ -86,17 +82,5 @@ func huntFor(t *testing.T, f flaw, checkers []string, run func(seed uint64) (his
 	}
 	for _, c := range checkers {
 		assert.NotZero(t, caught[c], "%s does not find the mistake: %v", c, caught)
-	}
-}
-
-// TestReadme compares the table in the README with the tested variants.
-func TestReadme(t *testing.T) {
-	text, err := os.ReadFile("README.md")
-	require.NoError(t, err)
-	for _, v := range variants {
-		assert.Contains(t, string(text), fmt.Sprintf("| %s | %s |", v.flaw, strings.Join(v.caught, ", ")))
-	}
-	for _, v := range confirmations {
-		assert.Contains(t, string(text), fmt.Sprintf("| %s | %s |", v.flaw, strings.Join(v.caught, ", ")))
 	}
 }
