@@ -45,6 +45,12 @@
 // two hosts are independent primaries that can both commit (a split brain), it grants nothing until one of them is
 // gone. It follows an upgrade or a restore without a restart, at the latest after five minutes.
 //
+// The comparison uses pg_postmaster_start_time, pg_conf_load_time, pg_control_system, pg_current_wal_lsn and
+// pg_stat_replication, among others, and needs no privileges. If a managed server refuses one of them, it logs an error
+// for each new process, and the Store works without that fact. If it refuses both of the first two, the Store cannot
+// notice a restart, and any two writable hosts count as a split brain. With target_session_attrs=standby or read-only,
+// the driver picks the host, and the Store compares nothing.
+//
 // By default, PostgreSQL replicates asynchronously. A failover can then lose a granted lock, so that two processes hold
 // it for a while, and can set the fencing tokens back. To prevent two holders, use a synchronous quorum, or list all
 // nodes in [Config.Replicas]. docs/failover.md has the exact conditions.
