@@ -70,3 +70,24 @@ func TestPanicInACommitReachesTheCaller(t *testing.T) {
 
 	assert.PanicsWithValue(t, "hook", func() { _ = tx.Commit(t.Context()) })
 }
+
+func TestCommitThatTimesOutInterruptsTheDriver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := emptydb.Open(t)
+		tx := &sqlTx{db: db.DB, fn: writeNothing}
+		db.OnCommit = func() error {
+			<-tx.ctx.Done() // pgx commits with the context of BeginTx
+			return tx.ctx.Err()
+		}
+		_, err := tx.Begin(t.Context(), sql.LevelDefault)
+		require.NoError(t, err)
+		limited, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+
+		require.ErrorIs(t, tx.Commit(limited), context.DeadlineExceeded)
+
+		synctest.Wait()
+		assert.Zero(t, db.Stats().OpenConnections)
+		tx.End(limited)
+	})
+}

@@ -140,8 +140,8 @@ func TestError(t *testing.T) {
 		logged     bool
 	}{
 		{&mutex.UnavailableError{Err: mutex.ErrOverloaded}, 503, "1", false},
-		{mutex.ErrClosed, 503, "", false}, // the cause of a guard's context
-		{context.Canceled, 503, "", false},
+		{mutex.ErrClosed, 503, "", true}, // the cause of a guard's context
+		{context.Canceled, 503, "", true},
 		{context.DeadlineExceeded, 503, "", true},
 		{errors.Join(context.DeadlineExceeded, &mutex.UnavailableError{Op: "acquire"}), 503, "1", true},
 		{errors.Join(errors.New("the work has failed"), &mutex.UnavailableError{Op: "release"}), 503, "", true},

@@ -12,6 +12,10 @@ import (
 	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
 )
 
+// UnlockedAdvice ends the error of a call that uses a guard, or its context, after that guard was unlocked.
+const UnlockedAdvice = "(a guard's Do and DoTx unlock it; to keep the lock for a later step, " +
+	"call the client's Do or DoTx with the guard's context and mutex.WithJoin instead)"
+
 // Private holds the private methods of a guard.
 type Private struct{ guard Guard }
 

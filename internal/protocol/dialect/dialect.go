@@ -10,7 +10,7 @@ import (
 )
 
 // Rules are what a store knows about the application's transactions on its kind of database. A store embeds them as a
-// [Private]. The zero value suits PostgreSQL, and stores such as the in-memory one that work with any database.
+// [Private]. The zero value suits stores such as the in-memory one that work with any database.
 type Rules struct {
 	// Refusal reports whether the error of a commit proves that the transaction was rolled back. If it is nil, the error is
 	// compared with the refusals of all drivers that this package knows.
@@ -20,12 +20,26 @@ type Rules struct {
 	// every level that the driver accepts.
 	Isolation func(sql.IsolationLevel) error
 
+	// Disconnect reports whether an error of the store's own driver means that a connection has failed. It may be nil.
+	Disconnect func(error) bool
+
+	// Admit is the first step on the connection of a transaction, unless it is nil. It may delay or refuse the transaction,
+	// and leaves the session unchanged.
+	Admit func(ctx context.Context, conn *sql.Conn) error
+
 	// Begin replaces conn.BeginTx, unless it is nil. After an error the connection must not be used again.
 	Begin func(ctx context.Context, conn *sql.Conn, options *sql.TxOptions) (*sql.Tx, error)
 
 	// Restore is called before a transaction begins, unless it is nil. It returns the statement that undoes what a transaction
 	// at this level leaves behind in the session, or "" if it leaves nothing.
 	Restore func(ctx context.Context, conn *sql.Conn, level sql.IsolationLevel) (statement string, _ error)
+
+	// FenceBlocksRenewal is true if a renewal has to wait for the row lock of a fence.
+	FenceBlocksRenewal bool
+
+	// FenceIsExclusive reports whether the fences of one lock also wait for each other. It must be set if
+	// FenceBlocksRenewal is true.
+	FenceIsExclusive func() bool
 }
 
 // Private holds the rules of a store. A store embeds it under an unexported alias, which keeps the rules out of its API.
@@ -50,7 +64,7 @@ func (d Rules) Refused(commit error) bool {
 	if d.Refusal != nil {
 		return d.Refusal(commit)
 	}
-	return refusedByPostgres(commit) || refusedByOtherDriver(commit)
+	return hasSQLState(commit, postgresRefusals...) || refusedByOtherDriver(commit)
 }
 
 // CheckIsolation returns an error if transactions at this level cannot be fenced.

@@ -1,0 +1,148 @@
+package guard
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// fenceQueue keeps the fences of one grant from starving its renewals.
+//
+// On SQL Server and MySQL, a fence blocks renewals until its transaction ends, and a renewal waits for the row only
+// briefly. Parallel workers could therefore keep the row locked until the lease expires. So no fence is sent while a
+// renewal is blocked. Fences that exclude each other also wait for their turn here instead of on the server, so that few of
+// them are ahead of a renewal.
+//
+// The server cannot see these waits, so it could not resolve a deadlock that includes one. Two rules prevent that. A
+// transaction that has already locked the row never waits, and all waits end if no fence has finished for maxFenceStall.
+// Ending a wait early is safe, because only the row decides whether a fence succeeds.
+type fenceQueue struct {
+	turns chan struct{} // has an element for each exclusive fence in flight
+
+	mu      sync.Mutex
+	passed  []any         // the latest transactions that have locked the row
+	stalled chan struct{} // closed by timer
+	timer   *time.Timer
+}
+
+const (
+	// fenceTurns is enough to keep the row busy while an earlier transaction commits.
+	fenceTurns = 2
+
+	// maxFenceStall is longer than the backoff of a renewal, so a retry finds the row free.
+	maxFenceStall = 2 * time.Second
+
+	// maxPassed bounds the memory of a grant, which is not told when the application ends a transaction.
+	maxPassed = 256
+)
+
+// queueToFence waits until tx may lock the rows of the grants, or until ctx is done. The caller must call leave when its
+// fence has returned.
+func queueToFence(ctx context.Context, grants []*Control, tx any) (leave func()) {
+	leave = func() {}
+
+	// All fences of a composite lock begin with the same row, so only that row needs a queue.
+	first := grants[0]
+	q := first.fenceQueue()
+	if q == nil || q.hasPassed(tx) {
+		return leave
+	}
+
+	stalled := q.nextStall()
+	if first.shared.Dialect().FenceIsExclusive() {
+		select {
+		case q.turns <- struct{}{}:
+			leave = func() { <-q.turns }
+		case <-stalled:
+		case <-ctx.Done():
+		}
+	}
+
+	for slices.ContainsFunc(grants, (*Control).renewalIsBlocked) {
+		select {
+		case <-time.After(backoff.Retries.Min):
+		case <-stalled:
+			return leave
+		case <-ctx.Done():
+			return leave
+		}
+	}
+	return leave
+}
+
+// fenceQueue returns the grant's queue, or nil if its store needs none.
+func (c *Control) fenceQueue() *fenceQueue {
+	if !c.shared.Dialect().FenceBlocksRenewal {
+		return nil
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.fences == nil {
+		c.fences = &fenceQueue{turns: make(chan struct{}, fenceTurns)}
+	}
+	return c.fences
+}
+
+// renewalIsBlocked reports whether the last renewal has found the row locked, and is going to be retried.
+func (c *Control) renewalIsBlocked() bool {
+	s := c.State()
+	failure, failed := errors.AsType[*store.UnavailableError](s.RenewErr)
+	return failed && failure.Busy && s.NeedsRenewal()
+}
+
+// nextStall returns a channel that is closed when the queue has not advanced for maxFenceStall.
+func (q *fenceQueue) nextStall() <-chan struct{} {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.stalled == nil {
+		q.stalled = make(chan struct{})
+		q.timer = time.AfterFunc(maxFenceStall, q.stall)
+	}
+	return q.stalled
+}
+
+// stall ends all current waits.
+func (q *fenceQueue) stall() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	close(q.stalled)
+	q.stalled = nil
+	q.timer = nil
+}
+
+// advance records that tx has locked the row, and postpones the next stall. The receiver may be nil.
+func (q *fenceQueue) advance(tx any) {
+	if q == nil {
+		return
+	}
+
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.timer != nil {
+		pending := q.timer.Stop()
+		if pending {
+			q.timer.Reset(maxFenceStall)
+		}
+	}
+
+	// Comparing two values of a type that is not comparable would panic.
+	if reflect.ValueOf(tx).Comparable() && !slices.Contains(q.passed, tx) {
+		q.passed = append(q.passed, tx)
+	}
+	if len(q.passed) > maxPassed {
+		q.passed = slices.Delete(q.passed, 0, 1)
+	}
+}
+
+func (q *fenceQueue) hasPassed(tx any) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return slices.Contains(q.passed, tx)
+}

@@ -1,0 +1,101 @@
+package guard
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/client/link"
+	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
+	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// newQueuedGuard returns a guard for a store whose fences block its renewals.
+func newQueuedGuard(t *testing.T, exclusive bool, fence func(tx any)) (*Guard, *Control) {
+	g, c := New(t.Context(), Grant{Sent: Now(), TTL: time.Hour, Fence: func(_ context.Context, tx any) error {
+		fence(tx)
+		return nil
+	}})
+	c.shared.Client = &link.Client{Dialect: dialect.Rules{
+		FenceBlocksRenewal: true,
+		FenceIsExclusive:   func() bool { return exclusive },
+	}}
+	return g, c
+}
+
+func timeFence(ctx context.Context, t *testing.T, g *Guard, tx any) time.Duration {
+	began := time.Now()
+	assert.NoError(t, g.Fence(ctx, tx))
+	return time.Since(began)
+}
+
+func TestFenceWaitsOnlyForABlockedRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		g, c := newQueuedGuard(t, false, func(any) {})
+
+		c.Report(Timestamp{}, &store.UnavailableError{Op: "renew"})
+		assert.Zero(t, timeFence(ctx, t, g, "first"), "waiting does not help in an outage")
+
+		c.Report(Timestamp{}, &store.UnavailableError{Op: "renew", Busy: true})
+		assert.Zero(t, timeFence(ctx, t, g, "first"), "the renewal may be waiting for this very transaction")
+		assert.Equal(t, maxFenceStall, timeFence(ctx, t, g, "second"), "the row stays locked")
+
+		short, cancel := context.WithTimeout(ctx, time.Millisecond)
+		defer cancel()
+		assert.Equal(t, time.Millisecond, timeFence(short, t, g, "third"))
+
+		time.AfterFunc(time.Second, func() { c.Report(Now(), nil) })
+		assert.InDelta(t, time.Second, timeFence(ctx, t, g, "fourth"), float64(backoff.Retries.Min))
+	})
+}
+
+func TestFenceQueueCannotDeadlock(t *testing.T) {
+	for name, test := range map[string]struct {
+		exclusive bool
+		again     any // how the transaction that has locked the row fences a second time
+		waits     time.Duration
+	}{
+		"the same transaction":              {exclusive: true, again: "holder"},
+		"a wrapper of it":                   {exclusive: true, again: "wrapper", waits: maxFenceStall},
+		"a wrapper that cannot be compared": {exclusive: true, again: []string{}, waits: maxFenceStall},
+		"shared fences take no turns":       {again: "wrapper"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				committed := make(chan struct{})
+				g, _ := newQueuedGuard(t, test.exclusive, func(tx any) {
+					if _, isWorker := tx.(int); isWorker {
+						<-committed
+					}
+				})
+				require.NoError(t, g.Fence(t.Context(), "holder"))
+
+				var workers sync.WaitGroup
+				for tx := range 10 {
+					workers.Go(func() { assert.NoError(t, g.Fence(t.Context(), tx)) })
+				}
+				synctest.Wait()
+
+				assert.Equal(t, test.waits, timeFence(t.Context(), t, g, test.again))
+				close(committed)
+				workers.Wait()
+			})
+		})
+	}
+}
+
+func TestFenceQueueRemembersOnlyTheLatestTransactions(t *testing.T) {
+	var q fenceQueue
+	for tx := range 2 * maxPassed {
+		q.advance(tx)
+	}
+	assert.Len(t, q.passed, maxPassed)
+	assert.True(t, q.hasPassed(maxPassed))
+}

@@ -1,0 +1,54 @@
+package dialect
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"io"
+	"net"
+	"slices"
+)
+
+// ErrDisconnected marks the error of a transaction that could not begin because its connection has failed. It has no
+// class, because mutex.IsLockError is false for the errors of the application's own pool.
+var ErrDisconnected = errors.New("no working connection to the database")
+
+// postgresDisconnects are the SQLSTATEs of connection exceptions, and those of a server that is shutting down, has crashed,
+// is starting, or has ended an idle session.
+var postgresDisconnects = []string{"08", "57P01", "57P02", "57P03", "57P05"}
+
+// These are the responses to a driver that has canceled its statement.
+const (
+	postgresCanceled  = "57014"
+	sqliteInterrupted = 9
+)
+
+// Disconnected reports whether err means that a connection has broken, or could not be opened.
+func (d Rules) Disconnected(err error) bool {
+	if d.Disconnect != nil && d.Disconnect(err) {
+		return true
+	}
+
+	return isAny(err, driver.ErrBadConn, sql.ErrConnDone, io.EOF, io.ErrUnexpectedEOF) ||
+		errors.As(err, new(*net.OpError)) ||
+		hasSQLState(err, postgresDisconnects...)
+}
+
+// Interrupted reports whether canceling the context of a transaction can cause err. Drivers do not always return the
+// context's error, because database/sql rolls the transaction back and closes its connection concurrently.
+func (d Rules) Interrupted(err error) bool {
+	type sqliteError interface {
+		error
+		Code() int
+	}
+	if reported, ok := errors.AsType[sqliteError](err); ok && reported.Code() == sqliteInterrupted {
+		return true
+	}
+
+	return isAny(err, context.Canceled, sql.ErrTxDone) || hasSQLState(err, postgresCanceled) || d.Disconnected(err)
+}
+
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+}
