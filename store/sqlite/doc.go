@@ -35,8 +35,11 @@
 // every operation checks that the path still leads to the file that was opened, and fails with [store.ErrMisconfigured]
 // if it does not. Until that happens, which is at the next renewal at the latest, two programs may hold the same name.
 //
-// On Unix, a process must open the file only through this package or its driver, even to read it. Closing any other
-// descriptor of the file would release SQLite's file locks.
+// On Unix, a process must open the file only through this package or its driver, modernc.org/sqlite, even to read
+// it. Another copy of SQLite would corrupt the file, and closing any other descriptor would release SQLite's file locks.
+//
+// The application can add its own tables to the file, as [Store.Fence] describes. The store needs the table names leases
+// and tokens, and the pragmas application_id and user_version, for itself.
 //
 // # Fencing tokens
 //

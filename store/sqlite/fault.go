@@ -61,13 +61,14 @@ func (s *Store) fault(op string, err error) error {
 		return &store.MisconfiguredError{Remedy: s.path + " is not an SQLite database: name another path", Err: err}
 	case lib.SQLITE_CORRUPT, lib.SQLITE_FORMAT:
 		return &store.MisconfiguredError{
-			Remedy: s.path + " is damaged: stop every program that uses it, and move it away",
-			Err:    err,
+			Remedy: s.path + " is damaged: stop every program that uses it, and restore it from a backup, " +
+				"or give them all a new path if it holds only leases; if your application shares it, " + onlyThisDriver,
+			Err: err,
 		}
 	case lib.SQLITE_ERROR, lib.SQLITE_SCHEMA, lib.SQLITE_CONSTRAINT, lib.SQLITE_MISMATCH:
 		return &store.MisconfiguredError{
 			Remedy: "the tables in " + s.path +
-				" are not as they were created: stop every program that uses it, and move it away",
+				" are not as they were created: undo any change to the tables leases and tokens, or restore them from a backup",
 			Err: err,
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -95,4 +96,24 @@ func TestDeferredConstraintIsAClearRefusal(t *testing.T) {
 	})
 	require.ErrorContains(t, err, "commit: constraint failed")
 	require.NotErrorIs(t, err, store.ErrUnclear)
+}
+
+func TestTransactionsBackToBackDoNotStarveTheRenewal(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := openStore(t, newPath(t), systemClock())
+		locks := newClient(t, s)
+		db := application(t, s.path)
+		g, err := locks.Lock(t.Context(), "import", mutex.WithTTL(3*time.Second))
+		require.NoError(t, err)
+		slowly := func(context.Context, *sql.Tx) error {
+			time.Sleep(200 * time.Millisecond)
+			return nil
+		}
+
+		for range 20 {
+			require.NoError(t, locks.DoTx(g.Context(), db, "import", slowly, mutex.WithJoin()))
+		}
+		require.NoError(t, g.Unlock())
+	})
 }

@@ -260,3 +260,19 @@ func TestDurability(t *testing.T) {
 	require.NoError(t, s.conn.c.QueryRowContext(t.Context(), `PRAGMA fullfsync`).Scan(&fullSync))
 	assert.True(t, fullSync, "macOS needs it to flush the drive")
 }
+
+func TestFirstOpenOfABackup(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, newPath(t), systemClock())
+	held := grant(t, s, claim("job", time.Hour))
+	backup := newPath(t)
+	_, err := connect(t, s.path).ExecContext(t.Context(), "VACUUM INTO ?", backup)
+	require.NoError(t, err)
+
+	restored := openStore(t, backup, systemClock())
+
+	row, err := restored.Get(t.Context(), "job")
+	require.NoError(t, err)
+	require.Equal(t, held.Owner, row.Owner)
+	require.Greater(t, grant(t, restored, claim("other", time.Hour)).Token, held.Token)
+}

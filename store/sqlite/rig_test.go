@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"context"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -67,4 +69,12 @@ func grant(t *testing.T, s *Store, c store.Claim) store.Lease {
 	l, err := s.Acquire(t.Context(), c)
 	require.NoError(t, err)
 	return l
+}
+
+func newClient(t *testing.T, s *Store) *mutex.Client {
+	t.Helper()
+	locks, err := mutex.New(s, mutex.Config{})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, locks.Close(context.Background())) })
+	return locks
 }
