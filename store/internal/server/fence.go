@@ -11,7 +11,7 @@ import (
 )
 
 // ErrEnded is the error of Fence for a transaction that was committed or rolled back.
-var ErrEnded = fmt.Errorf("%w transaction: it has ended already", store.ErrInvalid)
+var ErrEnded = fmt.Errorf("%w transaction: it has ended already: %w", store.ErrInvalid, sql.ErrTxDone)
 
 // NoTransaction returns the error for a value that is not a transaction. expected names the accepted types.
 func NoTransaction(tx any, expected string) error {
@@ -19,9 +19,17 @@ func NoTransaction(tx any, expected string) error {
 		store.ErrInvalid, expected, tx)
 }
 
-// Foreign returns the error for a transaction that does not belong to the database product that holds the locks.
+// Foreign returns the error for a fence that has failed with an error that the store does not know. Drivers have no error
+// type for open rows, so the message names each possible cause.
 func Foreign(product string, err error) error {
-	return fmt.Errorf("%w transaction: it is not one of %s, where the leases are: %w", store.ErrInvalid, product, err)
+	return fmt.Errorf("%w transaction: %w: close any rows that are still open in it (with bun, also pass tx.Tx); "+
+		"otherwise it is not one of %s, where the leases are, or its driver is unknown", store.ErrInvalid, err, product)
+}
+
+// SuspectOpenRows adds advice to the error of a connection that the driver has given up. Drivers also do that if a statement
+// is sent while the rows of an earlier query are open.
+func SuspectOpenRows(err error) error {
+	return fmt.Errorf("%w (if the transaction has rows that are still open, close them)", err)
 }
 
 // Elsewhere returns the error for a transaction that does not see the table of leases.

@@ -1,0 +1,135 @@
+package postgres_test
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
+	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
+	"github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/mutex/mutexpgx"
+	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/postgres"
+)
+
+// The tests in this file are about what a fence does to the application's session.
+
+func TestFenceNeverKeepsAPlanThatScansTheTable(t *testing.T) {
+	t.Parallel()
+	for _, rows := range []int{0, 1, 50} {
+		for _, mode := range []string{"auto", "force_generic_plan", "force_custom_plan"} {
+			t.Run(fmt.Sprint(mode, " with ", rows, " rows"), func(t *testing.T) {
+				ctx := t.Context()
+				dsn := pgtest.Shared(t)
+				cfg := newTable(t, dsn)
+				s := ready(t, dsn, cfg)
+				conn, err := pgx.Connect(ctx, with(dsn, "plan_cache_mode", mode))
+				require.NoError(t, err)
+				defer conn.Close(ctx)
+
+				table := pgx.Identifier{cfg.Schema, cfg.Table}.Sanitize()
+				_, err = conn.Exec(ctx, "INSERT INTO "+table+
+					" SELECT n, n, now(), now(), now() + interval '1 hour' FROM generate_series(1, $1::int) AS n", rows)
+				require.NoError(t, err)
+				_, err = conn.Exec(ctx, "VACUUM ANALYZE "+table)
+				require.NoError(t, err)
+				grant, err := s.Acquire(ctx, claim("job", time.Hour))
+				require.NoError(t, err)
+
+				tx, err := conn.Begin(ctx)
+				require.NoError(t, err)
+				const fences = 10 // the server decides on its plan after five
+				for range fences {
+					require.NoError(t, s.Fence(ctx, tx, grant))
+				}
+
+				var scans, fetched int
+				const counters = "SELECT seq_scan, idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relid = $1::text::regclass"
+				require.NoError(t, tx.QueryRow(ctx, counters, table).Scan(&scans, &fetched))
+				assert.Zero(t, scans)
+				assert.Equal(t, fences, fetched)
+			})
+		}
+	}
+}
+
+// observedFences is a wrapper that notes the idle limit of a transaction after each fence.
+type observedFences struct {
+	*postgres.Store
+	limit string
+}
+
+const showIdleLimit = "SHOW idle_in_transaction_session_timeout"
+
+func (o *observedFences) Fence(ctx context.Context, tx any, grant store.Lease) error {
+	if err := o.Store.Fence(ctx, tx, grant); err != nil {
+		return err
+	}
+	if native, ok := tx.(pgx.Tx); ok {
+		return native.QueryRow(ctx, showIdleLimit).Scan(&o.limit)
+	}
+	return tx.(*sql.Tx).QueryRowContext(ctx, showIdleLimit).Scan(&o.limit)
+}
+
+func TestDoTxLimitsTheTimeUntilItsCommit(t *testing.T) {
+	t.Parallel()
+	t.Run("direct", func(t *testing.T) { testIdleLimit(t, pgtest.Shared(t), pgtest.Shared(t)) })
+	t.Run("PgBouncer", func(t *testing.T) {
+		pace.Long(t)
+		server := pgtest.Start(t)
+		bouncer := server.Bouncer(t)
+		for _, mode := range []string{"exec", "simple_protocol"} {
+			testIdleLimit(t, server.DSN(), with(bouncer, "default_query_exec_mode", mode))
+		}
+	})
+}
+
+func testIdleLimit(t *testing.T, storeDSN, appDSN string) {
+	ctx := t.Context()
+	observed := &observedFences{Store: ready(t, storeDSN, newTable(t, storeDSN))}
+	locks, err := mutex.New(observed, mutex.Config{})
+	require.NoError(t, err)
+	defer locks.Close(ctx)
+	db, err := sql.Open("pgx", appDSN)
+	require.NoError(t, err)
+	defer db.Close()
+	conn, err := pgx.Connect(ctx, appDSN)
+	require.NoError(t, err)
+	defer conn.Close(ctx)
+
+	for _, test := range []struct {
+		ttl        time.Duration
+		work, want string
+	}{
+		{20 * time.Second, "SELECT 1", "30s"},
+		{24 * time.Hour, "SELECT 1", "1d"},
+		{time.Minute, "SET LOCAL idle_in_transaction_session_timeout = '7min'", "7min"},
+	} {
+		err := locks.DoTx(ctx, db, "job", func(ctx context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, test.work)
+			return err
+		}, mutex.WithTTL(test.ttl))
+		require.NoError(t, err)
+		assert.Equal(t, test.want, observed.limit)
+
+		err = mutexpgx.DoTx(ctx, locks, conn, "job", func(ctx context.Context, tx pgx.Tx) error {
+			_, err := tx.Exec(ctx, test.work)
+			return err
+		}, mutex.WithTTL(test.ttl))
+		require.NoError(t, err)
+		assert.Equal(t, test.want, observed.limit)
+	}
+
+	g, err := locks.Lock(ctx, "job")
+	require.NoError(t, err)
+	defer g.Unlock()
+	require.NoError(t, pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return g.Fence(g.Context(), tx) }))
+	assert.Equal(t, "0", observed.limit, "a manual fence sets no limit, and DoTx has left none in the session")
+}
