@@ -1,6 +1,7 @@
 package mssql_test
 
 import (
+	"context"
 	"database/sql"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
+	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -23,12 +25,35 @@ func TestPoolOpenedUnderTheOldDriverNameIsMisconfigured(t *testing.T) {
 	st, err := mssql.New(db, mssql.Config{})
 	require.NoError(t, err)
 	defer st.Close()
-	c := claim("job", time.Minute)
-	_, acquired := st.Acquire(t.Context(), c)
-	tx := begin(t, db, sql.LevelDefault)
-	for _, err := range []error{acquired, st.Fence(t.Context(), tx, store.Lease{Name: c.Name, Owner: c.Owner})} {
-		assert.ErrorIs(t, err, store.ErrMisconfigured)
-		assert.ErrorContains(t, err, `"sqlserver"`)
+	_, err = st.Acquire(t.Context(), claim("job", time.Minute))
+	assert.ErrorIs(t, err, store.ErrMisconfigured)
+	assert.ErrorContains(t, err, `"sqlserver"`)
+}
+
+func TestDoTxWorksUnderTheOldDriverName(t *testing.T) {
+	t.Parallel()
+	sim := simtest.Run(t, mssqlsim.Options{})
+	db, err := sql.Open("mssql", sim.DSN())
+	require.NoError(t, err)
+	defer db.Close()
+	exec(t, db, "CREATE TABLE Accounts (Balance INT NOT NULL)")
+	st, err := mssql.Open(sim.DSN(), mssql.Config{})
+	require.NoError(t, err)
+	require.NoError(t, st.EnsureSchema(t.Context()))
+	locks := client(t, st, mutex.Config{CloseStore: true})
+	deposit := func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, "INSERT INTO Accounts (Balance) VALUES (?)", 7)
+		return err
 	}
-	require.NoError(t, tx.Rollback())
+
+	require.NoError(t, locks.DoTx(t.Context(), db, "account", deposit))
+
+	g, err := locks.Lock(t.Context(), "account")
+	require.NoError(t, err)
+	exec(t, db, "DELETE FROM lease.Leases")
+	require.ErrorIs(t, g.DoTx(db, deposit), mutex.ErrLost)
+
+	var deposits int
+	require.NoError(t, db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM Accounts").Scan(&deposits))
+	assert.Equal(t, 1, deposits)
 }

@@ -227,6 +227,7 @@ func TestDoTxWithOpenRows(t *testing.T) {
 	require.ErrorIs(t, err, mutex.ErrUnavailable)
 	require.NotErrorIs(t, err, mutex.ErrUnclear)
 	require.ErrorContains(t, err, "still open")
+	require.ErrorContains(t, err, "restart this process")
 	g, err := locks.TryLock(t.Context(), "account")
 	require.NoError(t, err, "the lost transaction does not lock the row of the lease")
 	require.NoError(t, g.Unlock())

@@ -1,0 +1,76 @@
+package mssql_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
+	"github.com/aaravsoft/leasehold/mutex"
+)
+
+func TestParallelTransactionsDoNotStarveTheRenewal(t *testing.T) {
+	t.Parallel()
+	const ttl = 6 * time.Second
+	type work = func(context.Context) error
+
+	holds := map[string]func(context.Context, *mutex.Client, work) error{
+		"one name": func(ctx context.Context, locks *mutex.Client, f work) error {
+			return locks.Do(ctx, "import", f)
+		},
+		"LockAll": func(ctx context.Context, locks *mutex.Client, f work) error {
+			all, err := locks.LockAll(ctx, []string{"export", "import", "report"})
+			if err != nil {
+				return err
+			}
+			return errors.Join(f(all.Context()), all.Unlock())
+		},
+		"a writer": func(ctx context.Context, locks *mutex.Client, f work) error {
+			return locks.RWLock("import", 8).Write(ctx, f)
+		},
+	}
+	commits := map[string]func(*mutex.Guard, *sql.DB) error{
+		"DoTx": func(g *mutex.Guard, db *sql.DB) error {
+			return g.Join(g.Context()).DoTx(db, func(context.Context, *sql.Tx) error { return nil })
+		},
+		"Fence": func(g *mutex.Guard, db *sql.DB) error {
+			tx, err := db.Begin()
+			if err != nil {
+				return err
+			}
+			return errors.Join(g.Fence(g.Context(), tx), tx.Commit())
+		},
+	}
+
+	for holdName, hold := range holds {
+		for commitName, commit := range commits {
+			bubble(t, holdName+" with "+commitName, func(t *testing.T) {
+				sim := server(t)
+				locks := client(t, ready(t, sim), mutex.Config{TTL: ttl})
+				db := database(t, sim)
+				sim.Wire.Inject(tds.Fault{Place: tds.AtReply, Effect: tds.Delay(20 * time.Millisecond)})
+
+				err := hold(t.Context(), locks, func(ctx context.Context) error {
+					g, _ := mutex.FromContext(ctx, "import")
+					began := time.Now()
+					var workers errgroup.Group
+					for range 32 {
+						workers.Go(func() (err error) {
+							for err == nil && time.Since(began) < ttl {
+								err = commit(g, db)
+							}
+							return err
+						})
+					}
+					return workers.Wait()
+				})
+				require.NoError(t, err)
+			})
+		}
+	}
+}
