@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/postgres"
@@ -76,4 +77,40 @@ func TestDiagnoseTriesLocksWithOrdinaryPermissions(t *testing.T) {
 	found = s.Diagnose(t.Context())
 	assert.True(t, found[len(found)-1].Problem)
 	assert.Contains(t, found[len(found)-1].Found, "refuses_all")
+}
+
+func TestDiagnoseAdvisesFeedbackOnlyForListedNodesThatLackIt(t *testing.T) {
+	t.Parallel()
+	pace.Once(t)
+	for setting, want := range map[string]int{"off": 2, "on": 0} {
+		primary := pgtest.Start(t, "hot_standby_feedback = "+setting)
+		alone := ready(t, primary.DSN(), postgres.Config{})
+		assert.NotContains(t, fmt.Sprint(alone.DiagnoseReadOnly(t.Context())), "hot_standby_feedback")
+
+		standby := primary.Standby(t, "standby", primary.Address())
+		s := open(t, primary.DSN(), postgres.Config{Replicas: []string{primary.DSN(), standby.DSN()}})
+		found := s.DiagnoseReadOnly(t.Context())
+		assert.Equal(t, want, strings.Count(fmt.Sprint(found), "set hot_standby_feedback = on"), setting)
+		for _, f := range found {
+			assert.False(t, f.Problem, "%+v", f)
+		}
+	}
+}
+
+func TestGrantsAllowADumpAndOlderGrantsStillPass(t *testing.T) {
+	t.Parallel()
+	dsn := pgtest.Shared(t)
+	role := newRole(t, dsn, "")
+	cfg := newTable(t, dsn)
+	require.NoError(t, ready(t, dsn, cfg).Grant(t.Context(), role))
+	sequence := quote(cfg.Schema) + "." + quote(cfg.Table+"_token")
+
+	exec(t, as(dsn, role), "SELECT last_value, is_called FROM "+sequence) // as pg_dump does
+
+	exec(t, dsn, "REVOKE SELECT ON "+sequence+" FROM "+quote(role))
+	found := ready(t, as(dsn, role), cfg).Diagnose(t.Context())
+	for _, f := range found {
+		assert.False(t, f.Problem, "%+v", f)
+	}
+	assert.Equal(t, "break", found[len(found)-1].Check)
 }

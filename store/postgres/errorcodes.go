@@ -83,7 +83,8 @@ var statementMeanings = []errorRow{
 		"row-level security refuses a row: ALTER TABLE {table} DISABLE ROW LEVEL SECURITY")},
 	{"42501", "", servererr.Wrong("this user lacks a permission: " +
 		"let an administrator create {table} and grant what it needs, with the " +
-		"scripts of Schema and Grants (leasehold schema --grant ROLE --apply)")},
+		"scripts of Schema and Grants (leasehold schema --grant ROLE --apply); if the table does not exist yet, " +
+		"--schema or Config.Schema can name a schema in which this user may create it, such as public")},
 	{"55000", "replica identity", servererr.Wrong(
 		"a publication needs the key of the table: ALTER TABLE {table} REPLICA IDENTITY DEFAULT")},
 	{"2200H", "", servererr.Wrong(

@@ -138,6 +138,7 @@ type Description struct {
 	Now        time.Time
 	Connection store.Finding // the finding to report if the store is connected to this node
 	Durability store.Finding // whether a crash of this node can lose commits; zero if that is a setting of the database
+	Replay     store.Finding // a setting that can make this node lag as a replica; zero if there is none
 }
 
 // measured is a Description with an estimate of the node's clock skew.
@@ -193,6 +194,13 @@ func (s *Server) diagnoseReplicas(ctx context.Context, primary measured) (list [
 		if weak.Remedy != "" && m.Name != primary.Name {
 			weak.Check = f.Check
 			list = append(list, weak)
+		}
+
+		// The primary gets this advice too, because it is a replica after the next failover.
+		lagging := m.Replay
+		if lagging.Remedy != "" {
+			lagging.Check = f.Check
+			list = append(list, lagging)
 		}
 
 		byServer[m.Name] = n
