@@ -60,6 +60,7 @@ func TestAddressLeadsWhereItSays(t *testing.T) {
 		"app:pw@tcp(a,b:3307)/shop?tls=false":                     "app pw tcp a:3306 shop plain; app pw tcp b:3307 shop plain",
 
 		"app:a%40/b@c?@tcp(db)/shop?parseTime=true&tls=true": "app a%40/b@c? tcp db:3306 shop identity",
+		"app:pw@(db:3307)/shop":                              "app pw tcp db:3307 shop preferred",
 		"mysql:pw@tcp(db:3307)/shop?tls=skip-verify":         "mysql pw tcp db:3307 shop required",
 		"app@unix(/run/mysqld.sock)/shop?strict=true":        "app asked unix /run/mysqld.sock shop preferred",
 		"app:@cloudsql-mysql(project:region:db)/shop":        "app asked cloudsql-mysql project:region:db shop preferred",
@@ -122,11 +123,15 @@ func TestAddressIsRefusedWithoutItsPassword(t *testing.T) {
 }
 
 func TestVariablesOfTheServerAreOnlyNamed(t *testing.T) {
-	for _, variable := range []string{"sql_mode=TRADITIONAL", "SQL_MODE=%27ANSI%2CSTRICT_ALL_TABLES%27", "sessionVariables=sql_mode=ANSI", "time_zone=UTC"} {
+	for _, variable := range []string{
+		"sql_mode=TRADITIONAL", "SQL_MODE=%27ANSI%2CSTRICT_ALL_TABLES%27", "sessionVariables=sql_mode=ANSI", "time_zone=UTC",
+		"wait_timeout=30", "idle_transaction_timeout=30", "autocommit=1", "allowAllFiles=true", "transaction_isolation=SERIALIZABLE",
+	} {
 		for _, server := range []string{"mysql://app@db/shop?", "app:pw@tcp(db)/shop?"} {
 			a, err := parseAddress(server+variable, "", nil)
 			require.NoError(t, err, variable)
 			assert.Contains(t, a.Warnings.Advice(), "is not used", variable)
+			assert.Contains(t, a.Warnings.Advice(), "your application's own pool", variable)
 		}
 	}
 	_, err := parseAddress("mysql://app@db/shop?sql-mode=REQUIRED", "", nil)
