@@ -87,7 +87,8 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 	measuring, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	context.AfterFunc(measuring, stop) // a second ^C exits without waiting for the cleanup
+	// A second ^C exits without waiting for the cleanup.
+	context.AfterFunc(measuring, func() { time.AfterFunc(job.SameInterrupt, stop) })
 
 	m, err := measure.Run(measuring, st, f.duration, a.notices.Tell)
 	if measuring.Err() != nil {

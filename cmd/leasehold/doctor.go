@@ -31,7 +31,7 @@ such as a split brain, or if the server could be a replica.
 
 The exit code is 78 if there is a problem, and otherwise 0. If doctor has not
 tried the locks, or has run out of time, the exit code can still be 0, but the
-last line says that locks are not proven.`,
+last line says that locks were not tried or are not proven.`,
 		Example: `  leasehold doctor --store 'sqlserver://app@db.example.com?database=app'
   leasehold doctor --json | jq -r 'select(.state != "ok") | .remedy'`,
 		Args: cobra.NoArgs,
@@ -63,6 +63,8 @@ func (a *app) doctor(ctx context.Context, asJSON, readOnly bool) error {
 	switch {
 	case asJSON:
 		err = printJSON(a, findings, display.NewFindingRow)
+	case readOnly && !failed:
+		err = a.printf("%s\nResult: no problem was found; locks were not tried.\n", a.terminal().Findings(findings))
 	case failed || incomplete:
 		err = a.printf("%s\nResult: locks are not proven to work.\n", a.terminal().Findings(findings))
 	default:

@@ -145,7 +145,7 @@ func TestTerminalInterrupt(t *testing.T) {
 			"trap 'echo stopping; sleep 1000' INT; echo ready; while :; do sleep 0.01; done")
 		tt.expect("ready")
 		tt.write(ctrlC)
-		tt.expect("stopping")
+		tt.expect("a second ^C kills it")
 		again := time.Now()
 		tt.write(ctrlC)
 		assert.Equal(t, 130, tt.wait())

@@ -132,6 +132,11 @@ func TestInterrupt(t *testing.T) {
 		assert.Equal(t, ExitError(130), r.runWith(&fakeProcess{runs: time.Hour}))
 		assert.Empty(t, r.said.String())
 	})
+	withRig(t, "one interrupt that arrives twice does not kill", func(t *testing.T, r *rig) {
+		r.signalAfter(time.Second, syscall.SIGINT)
+		r.signalAfter(time.Second+time.Millisecond, syscall.SIGINT)
+		assert.NoError(t, r.runWith(&fakeProcess{runs: 3 * time.Second, deaf: true}))
+	})
 	withRig(t, "otherwise the CLI says how long it may run, and how to kill it", func(t *testing.T, r *rig) {
 		until := time.Now().Add(time.Second + r.Grace).Format(time.TimeOnly)
 		r.signalAfter(time.Second, syscall.SIGINT)
