@@ -1,0 +1,63 @@
+// Package transactions shows how to commit under a lock with GORM and sqlx. docs/transactions.md explains these recipes,
+// and has those for other libraries.
+package transactions
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/jmoiron/sqlx"
+	"gorm.io/driver/sqlite"
+	"gorm.io/gorm"
+
+	"github.com/aaravsoft/leasehold/mutex"
+)
+
+// GORM runs work in the transaction of DoTx, and unlocks the guard.
+func GORM(guard *mutex.Guard, orm *gorm.DB, work func(session *gorm.DB) error) error {
+	db, err := orm.DB()
+	if err != nil {
+		return err
+	}
+
+	return guard.DoTx(db, func(ctx context.Context, tx *sql.Tx) error {
+		session := orm.WithContext(ctx)
+		session.Statement.ConnPool = tx // otherwise GORM would write outside the transaction
+		return work(session)
+	})
+}
+
+// FenceGORM runs work in GORM's own transaction. The lock stays held.
+func FenceGORM(guard *mutex.Guard, orm *gorm.DB, work func(session *gorm.DB) error) error {
+	ctx := guard.Context()
+	return orm.WithContext(ctx).Transaction(func(session *gorm.DB) error {
+		if err := work(session); err != nil {
+			return err
+		}
+		return guard.Fence(ctx, session.Statement.ConnPool)
+	})
+}
+
+// FenceSQLX runs work in a transaction of sqlx, which has no way to adopt that of DoTx. The lock stays held.
+func FenceSQLX(guard *mutex.Guard, db *sqlx.DB, work func(context.Context, *sqlx.Tx) error) error {
+	ctx := guard.Context()
+	tx, err := db.BeginTxx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }() // has no effect after a commit
+
+	if err := work(ctx, tx); err != nil {
+		return err
+	}
+	if err := guard.Fence(ctx, tx); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// SQLite returns the argument of gorm.Open for a file that also holds the locks. The driver name selects
+// modernc.org/sqlite, because GORM's default driver would corrupt that file.
+func SQLite(path string) gorm.Dialector {
+	return sqlite.New(sqlite.Config{DriverName: "sqlite", DSN: path + "?_txlock=immediate&_pragma=busy_timeout(5000)"})
+}
