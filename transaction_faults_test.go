@@ -175,7 +175,10 @@ func TestHolderThatVanishesBeforeItsCommitGetsASuccessor(t *testing.T) {
 				t.Skip("only MariaDB has this variable")
 			}
 
-			// This pool stays idle for longer than the timeout.
+			// These pools stay idle for longer than the timeout.
+			advised := s.connect(t, s.dsn+test.parameter)
+			advised.SetConnMaxIdleTime(10 * time.Second)
+			require.NoError(t, advised.PingContext(t.Context()))
 			idle := s.connect(t, s.dsn+test.parameter)
 			require.NoError(t, idle.PingContext(t.Context()))
 
@@ -187,6 +190,7 @@ func TestHolderThatVanishesBeforeItsCommitGetsASuccessor(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, g.DoTx(idle, appendEvent))
 			assert.Equal(t, 1, s.events(t))
+			assert.Zero(t, advised.Stats().Idle, "it has no connection that the server could end")
 		})
 	}
 }

@@ -8,9 +8,11 @@ import (
 
 // These types are aliases, so that most programs need to import only this package.
 type (
-	// A Guard represents a held lock. Pass its Context to the work, and call Unlock when the work is done. Its Err
-	// method reports whether the lock was lost, and Token returns the fencing token. See [guard.Guard] for all methods,
-	// and [guard.Guard.Unlock] for advice on the errcheck linter.
+	// A Guard represents a held lock. Pass its Context to the work, and call Unlock when the work is done.
+	//
+	// Its methods, such as DoTx, Fence, Err and Token, are documented at [guard.Guard]. To read about one of them, run:
+	//
+	//	go doc github.com/aaravsoft/leasehold/guard Guard.DoTx
 	Guard = guard.Guard
 	// LostError says why and when a lock was lost. It matches [ErrLost]. See [guard.LostError].
 	LostError = guard.LostError

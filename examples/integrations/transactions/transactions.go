@@ -1,4 +1,4 @@
-// Package transactions shows how to commit under a lock with GORM and sqlx. docs/transactions.md explains these recipes,
+// Package transactions shows how to commit under a lock with GORM, sqlx and ent. docs/transactions.md explains these recipes,
 // and has those for other libraries.
 package transactions
 
@@ -6,6 +6,8 @@ import (
 	"context"
 	"database/sql"
 
+	"entgo.io/ent/dialect"
+	entsql "entgo.io/ent/dialect/sql"
 	"github.com/jmoiron/sqlx"
 	"gorm.io/driver/sqlite"
 	"gorm.io/gorm"
@@ -55,6 +57,17 @@ func FenceSQLX(guard *mutex.Guard, db *sqlx.DB, work func(context.Context, *sqlx
 	}
 	return tx.Commit()
 }
+
+// EntDriver returns the argument of ent.Driver for a client that runs in the transaction of DoTx. database is a name such
+// as [dialect.Postgres].
+func EntDriver(database string, tx *sql.Tx) dialect.Driver {
+	return openTx{entsql.NewDriver(database, entsql.Conn{ExecQuerier: tx})}
+}
+
+// openTx is a driver whose transaction has already begun. Without its Tx method, an update would panic.
+type openTx struct{ dialect.Driver }
+
+func (o openTx) Tx(context.Context) (dialect.Tx, error) { return dialect.NopTx(o), nil }
 
 // SQLite returns the argument of gorm.Open for a file that also holds the locks. The driver name selects
 // modernc.org/sqlite, because GORM's default driver would corrupt that file.

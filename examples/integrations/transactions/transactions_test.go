@@ -2,6 +2,7 @@ package transactions
 
 import (
 	"context"
+	"database/sql"
 	"path/filepath"
 	"testing"
 	"time"
@@ -71,6 +72,14 @@ func testRecipes(t *testing.T, st store.Store, dialector gorm.Dialector) {
 	for name, pay := range map[string]func(*mutex.Guard) error{
 		"GORM":      func(g *mutex.Guard) error { return GORM(g, orm, create(g)) },
 		"FenceGORM": func(g *mutex.Guard) error { return FenceGORM(g, orm, create(g)) },
+		"ent": func(g *mutex.Guard) error {
+			return g.DoTx(db, func(ctx context.Context, tx *sql.Tx) error {
+				inner, err := EntDriver(dialector.Name(), tx).Tx(ctx) // as ent's generated code does for an update
+				require.NoError(t, err)
+				require.NoError(t, inner.Exec(ctx, "INSERT INTO payments (recipe) VALUES ('ent')", []any{}, nil))
+				return inner.Commit()
+			})
+		},
 		"FenceSQLX": func(g *mutex.Guard) error {
 			return FenceSQLX(g, sqlx.NewDb(db, dialector.Name()), func(ctx context.Context, tx *sqlx.Tx) error {
 				_, err := tx.NamedExecContext(ctx, "INSERT INTO payments (recipe) VALUES (:recipe)", payment{g.Name()})
