@@ -138,9 +138,12 @@ var template = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	data := filepath.Join(dir, "template")
-	install := exec.Command(daemon(), append(options(data, ""), "--initialize-insecure")...)
+
+	// A server that starts deletes the temporary tables in its tmpdir, which would crash another process's installation.
+	args := append(options(data, ""), "--tmpdir="+dir)
+	install := exec.Command(daemon(), append(args, "--initialize-insecure")...)
 	if MariaDB() {
-		install = exec.Command(find("mariadb-install-db"), append(options(data, ""), "--auth-root-authentication-method=normal", "--skip-test-db")...)
+		install = exec.Command(find("mariadb-install-db"), append(args, "--auth-root-authentication-method=normal", "--skip-test-db")...)
 	}
 	if out, err := install.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%s: %w\n%s", install.Path, err, out)
