@@ -9,6 +9,9 @@
 // connections and cannot use the application's pool. A proxy must support multi-statement batches, and must keep each
 // session on one server. On MariaDB, each session prepares up to two statements, if max_prepared_stmt_count allows it.
 //
+// Each session limits its wait_timeout to five minutes, so that the server ends it if a network outage has cost the
+// Store its connection.
+//
 // # Connection strings
 //
 // The scheme is mysql or mariadb, with or without the prefix "jdbc:". The DSN format of go-sql-driver/mysql works too,

@@ -30,6 +30,15 @@ func (s *Store) Settle() {
 	}
 }
 
+// WaitTimeout returns the wait_timeout of one of the Store's sessions.
+func (s *Store) WaitTimeout(ctx context.Context) (time.Duration, error) {
+	found, err := s.pairs(ctx, "test", "SELECT 'seconds', @@session.wait_timeout")
+	if err != nil {
+		return 0, err
+	}
+	return time.ParseDuration(found["seconds"] + "s")
+}
+
 // ExecuteSQL returns the statement that runs the prepared block of an Acquire.
 func (s *Store) ExecuteSQL() string { return frequentBlocks(s.table)[0].execute }
 

@@ -18,9 +18,11 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/internal/testkit/mysqltest"
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/dial"
 	"github.com/aaravsoft/leasehold/store/mysql"
 )
 
@@ -215,5 +217,24 @@ func TestEncryptionIsAsTheAddressSays(t *testing.T) {
 	if mysqltest.MariaDB() { // MySQL generates its own certificate
 		plain := homeOn(t, mysqltest.Start(t, "--skip-ssl"))
 		require.ErrorContains(t, plain.openAt(strings.Replace(plain.url(), "DISABLED", "REQUIRED", 1), mysql.Config{}).EnsureSchema(t.Context()), failed)
+	}
+}
+
+func TestServerEndsAnUnusedSessionWithinMinutes(t *testing.T) {
+	t.Parallel()
+	h := homeOn(t, mysqltest.Start(t))
+	for global, want := range map[string]time.Duration{"DEFAULT": 5 * time.Minute, "240": 4 * time.Minute} {
+		require.Greater(t, want, dial.MaxIdle+limits.Silence, "the pool must ping its session in time")
+		h.ask("SET GLOBAL wait_timeout = " + global)
+		s := h.openAt(h.url(), mysql.Config{MaxConns: 1})
+		check := func(when string) {
+			timeout, err := s.WaitTimeout(t.Context())
+			require.NoError(t, err)
+			require.Equal(t, want, timeout, when)
+		}
+
+		check("after the login")
+		h.grant(s, global)
+		check("after a write")
 	}
 }

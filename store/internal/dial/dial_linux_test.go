@@ -54,6 +54,8 @@ func TestKeepalivesTellAVanishedServerFromASlowOne(t *testing.T) {
 	}
 	toSlow, slow := connect()
 	toVanished, vanished := connect()
+	MarkIdle(toVanished)
+	MarkBusy(toVanished)
 	dropPackets(t, vanished)
 
 	require.NoError(t, toVanished.SetReadDeadline(time.Now().Add(14*time.Second))) // before Go's default keepalive

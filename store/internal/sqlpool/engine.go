@@ -29,6 +29,10 @@ type Engine struct {
 	// is worth retrying the claims separately.
 	MayBeOneClaim func(error) bool
 
+	// EndsIdleSessions is true if the server ends a session that is idle for much longer than dial.MaxIdle. The pool
+	// then pings the session that it keeps for a lease with a long TTL.
+	EndsIdleSessions bool
+
 	// The remaining functions may be nil.
 
 	// Unusable reports whether an error means that this connection must be closed, although the others are fine.

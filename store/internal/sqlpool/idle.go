@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
@@ -24,25 +25,28 @@ func (o *ownSessions) takeIdle(since time.Time) (pings []dial.Ping, full bool) {
 			break // the remaining ones were used even later
 		}
 
-		pings = append(pings, func(ctx context.Context) {
-			err := s.conn.PingContext(ctx)
-			if err != nil {
-				o.discard(s)
-			}
-
-			o.mu.Lock()
-			defer o.mu.Unlock()
-
-			o.pinging--
-			if err == nil {
-				o.offer(s)
-			}
-		})
+		pings = append(pings, func(ctx context.Context) { o.ping(ctx, s) })
 	}
 
 	o.idle = slices.Delete(o.idle, 0, len(pings))
 	o.pinging += len(pings)
 	return pings, o.count >= o.size
+}
+
+// ping tests a session that is counted in o.pinging, and then returns it to the pool or closes it.
+func (o *ownSessions) ping(ctx context.Context, s *session) {
+	err := s.conn.PingContext(ctx)
+	if err != nil {
+		o.discard(s)
+	}
+
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	o.pinging--
+	if err == nil {
+		o.offer(s)
+	}
 }
 
 // closeIdleIf closes the idle sessions for which unwanted returns true. o.mu must be held.
@@ -69,13 +73,35 @@ func (o *ownSessions) reap() {
 		return !keptForLease
 	})
 
-	if len(o.idle) > 0 {
-		next := o.maxIdle - now.Sub(o.idle[0].used)
-		if next <= 0 { // the session is kept for a lease
-			next = o.maxIdle
-		}
-		o.reaper.Reset(next)
+	if len(o.idle) == 0 {
+		return
 	}
+
+	next := o.maxIdle - now.Sub(o.idle[0].used)
+	switch {
+	case next > 0:
+		o.reaper.Reset(next)
+	case o.engine.EndsIdleSessions:
+		o.pingKept()
+	default: // the session is kept for a lease
+		o.reaper.Reset(o.maxIdle)
+	}
+}
+
+// pingKept keeps the server from ending the pool's only session, which is idle and kept for a lease. o.mu must be held.
+func (o *ownSessions) pingKept() {
+	s := o.idle[0]
+	o.idle = slices.Delete(o.idle, 0, 1)
+	o.pinging++
+
+	// This ping counts as a use. Otherwise reap would run again as soon as the session is back.
+	s.used = time.Now()
+
+	o.background.Go(func() {
+		ctx, cancel := context.WithTimeout(o.ctx, limits.Silence)
+		defer cancel()
+		o.ping(ctx, s)
+	})
 }
 
 func (o *ownSessions) trim(keep int) (more bool) {

@@ -234,6 +234,31 @@ func TestOnlyALeaseThatWillBeRenewedKeepsASession(t *testing.T) {
 	}
 }
 
+func TestKeptSessionIsPingedIfTheServerWouldEndIt(t *testing.T) {
+	const ttl = 24 * time.Hour
+	for endsIdleSessions, pings := range map[bool]int64{true: 1, false: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			o, server := newSessions(t, nil)
+			o.engine.EndsIdleSessions = endsIdleSessions
+			o.put(take(t, o), worked)
+			o.held(store.Claim{Name: "job", Owner: store.NewOwner("test"), TTL: ttl})
+
+			for range ttl / dial.MaxIdle {
+				server.pings.Store(0)
+				time.Sleep(dial.MaxIdle)
+				synctest.Wait()
+				require.Equal(t, pings, server.pings.Load())
+				require.EqualValues(t, 1, server.open.Load())
+			}
+
+			time.Sleep(dial.MaxIdle)
+			synctest.Wait()
+			assert.Zero(t, server.open.Load(), "the lease has expired")
+			assert.EqualValues(t, 1, server.logins.Load())
+		})
+	}
+}
+
 func TestTrim(t *testing.T) {
 	bubble(t, "the spare session stays until the lease ends", func(t *testing.T) {
 		o, server := newSessions(t, nil)

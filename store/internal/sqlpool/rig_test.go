@@ -18,7 +18,7 @@ type server struct {
 	login func(context.Context) error                  // nil: succeeds
 	query func(ctx context.Context, text string) error // nil: succeeds
 
-	begun, logins, open atomic.Int64
+	begun, logins, open, pings atomic.Int64
 }
 
 func (s *server) Connect(ctx context.Context) (driver.Conn, error) {
@@ -40,6 +40,11 @@ type connection struct {
 
 func (c *connection) Close() error {
 	c.server.open.Add(-1)
+	return nil
+}
+
+func (c *connection) Ping(context.Context) error {
+	c.server.pings.Add(1)
 	return nil
 }
 

@@ -49,7 +49,7 @@ type session struct {
 	taken time.Time
 
 	// For [ownSessions].
-	used      time.Time // when its last call or its login ended; pings do not count
+	used      time.Time // when its last call or its login ended; only the pings of pingKept count too
 	failed    bool      // its last call failed
 	abort     func()    // see [Engine.Abort]; may be nil
 	replaceAt time.Time
