@@ -1,6 +1,7 @@
 package postgres_test
 
 import (
+	"cmp"
 	"database/sql"
 	"fmt"
 	"net/url"
@@ -44,7 +45,7 @@ func TestFleet(t *testing.T) {
 func TestRecovery(t *testing.T) {
 	pace.Once(t)
 	t.Parallel()
-	for _, cell := range situations.Selection() {
+	for _, cell := range append(situations.Selection(), situations.DefaultPgxPool()) {
 		t.Run(cell.String(), func(t *testing.T) {
 			t.Parallel()
 			newFleet(t).Recover(t, cell)
@@ -65,8 +66,12 @@ func newFleet(t *testing.T) situations.Fleet {
 
 	network := situations.StartProxy(t, server.Address())
 	remote := change(app, func(u *url.URL) { u.Host = network.Address() })
-	borrow := func() situations.Store {
-		pool, err := pgxpool.New(t.Context(), with(with(remote, "application_name", "leasehold"), "pool_max_conns", "16"))
+	borrow := func(size int) situations.Store {
+		cfg, err := pgxpool.ParseConfig(with(remote, "application_name", "leasehold"))
+		require.NoError(t, err)
+		cfg.MaxConns = int32(size)
+		loseCancelRequests(t, cfg)
+		pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
 		require.NoError(t, err)
 		t.Cleanup(pool.Close)
 		st, err := postgres.New(pool, postgres.Config{})
@@ -77,7 +82,7 @@ func newFleet(t *testing.T) situations.Fleet {
 	return situations.Fleet{
 		Open: func(pool situations.Pool) situations.Store {
 			if pool.Borrowed {
-				return borrow()
+				return borrow(cmp.Or(pool.MaxConns, 16))
 			}
 			return open(t, remote, postgres.Config{MaxConns: pool.MaxConns})
 		},

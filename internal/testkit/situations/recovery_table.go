@@ -19,9 +19,12 @@ type Cell struct {
 // String returns a name for the cell's subtest.
 func (c Cell) String() string {
 	pool := "default"
-	if c.Pool.Borrowed {
+	switch {
+	case c.Pool.Borrowed && c.Pool.MaxConns > 0:
+		pool = fmt.Sprint("borrowed", c.Pool.MaxConns)
+	case c.Pool.Borrowed:
 		pool = "borrowed"
-	} else if c.Pool.MaxConns > 0 {
+	case c.Pool.MaxConns > 0:
 		pool = fmt.Sprint("max", c.Pool.MaxConns)
 	}
 	return fmt.Sprintf("%s,%v,%v,%s,%s", c.fault, c.length, c.roundTrip, c.traffic.name, pool)
@@ -86,6 +89,12 @@ func Selection() []Cell {
 		{drop, short, near, holder, smallPool},
 		{drop, short, far, reader, borrowedPool},
 	}
+}
+
+// DefaultPgxPool returns a failover for a borrowed pool with pgxpool's defaults on up to four cores. The keepalives of
+// that pool are too rare to notice anything, as if it were behind a proxy.
+func DefaultPgxPool() Cell {
+	return Cell{proxiedFailover, 7 * time.Second, near, quiet, Pool{Borrowed: true, MaxConns: 4}}
 }
 
 // recoveryLimit returns how soon after the fault all calls must work. The manual names each exception.

@@ -1,0 +1,109 @@
+package postgres_test
+
+import (
+	"context"
+	"net"
+	"net/url"
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/multitracer"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
+	"github.com/aaravsoft/leasehold/internal/testkit/proxy"
+	"github.com/aaravsoft/leasehold/internal/testkit/situations"
+	"github.com/aaravsoft/leasehold/store/postgres"
+)
+
+// formerAddress stands for the address that a server had before a failover. It is never really dialed.
+var formerAddress = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}
+
+type movedConn struct{ net.Conn }
+
+func (movedConn) RemoteAddr() net.Addr { return formerAddress }
+
+// loseCancelRequests makes a pool's cancel requests hang. The driver sends them to the remote address of the broken
+// connection, which is silent after a failover, whereas a login resolves the server's name again.
+func loseCancelRequests(t *testing.T, cfg *pgxpool.Config) {
+	dial := cfg.ConnConfig.DialFunc
+	cfg.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		if address == formerAddress.String() {
+			select {
+			case <-ctx.Done():
+			case <-t.Context().Done():
+			}
+			return nil, context.DeadlineExceeded
+		}
+
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return movedConn{conn}, nil
+	}
+}
+
+// closeRecorder notes which of a pool's hooks have seen a closed connection.
+type closeRecorder struct {
+	mu    sync.Mutex
+	hooks []string
+}
+
+func (r *closeRecorder) note(hook string, conn *pgx.Conn) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if conn.IsClosed() {
+		r.hooks = append(r.hooks, hook)
+	}
+}
+
+func (r *closeRecorder) TraceRelease(_ *pgxpool.Pool, data pgxpool.TraceReleaseData) {
+	r.note("TraceRelease", data.Conn)
+}
+
+func TestDeadConnectionLeavesTheApplicationsPoolAtOnce(t *testing.T) {
+	t.Parallel()
+	for name, fail := range map[string]func(*postgres.Store, *proxy.Proxy) error{
+		"a statement": func(s *postgres.Store, network *proxy.Proxy) error {
+			network.LoseResponse()
+			_, err := s.Get(t.Context(), "job")
+			return err
+		},
+		"the listener": func(s *postgres.Store, network *proxy.Proxy) error {
+			return s.Listen(t.Context(), func(string) { network.Cut() })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var network *proxy.Proxy
+			cfg, err := pgxpool.ParseConfig(change(pgtest.Shared(t), func(u *url.URL) {
+				network = situations.StartProxy(t, u.Host)
+				u.Host = network.Address()
+			}))
+			require.NoError(t, err)
+			loseCancelRequests(t, cfg)
+			var seen closeRecorder
+			cfg.ConnConfig.Tracer = &multitracer.Tracer{PoolReleaseTracers: []pgxpool.ReleaseTracer{&seen}}
+			cfg.BeforeClose = func(conn *pgx.Conn) { seen.note("BeforeClose", conn) }
+			cfg.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false }
+			pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
+			require.NoError(t, err)
+			t.Cleanup(pool.Close)
+
+			// With two connections in the pool, no login can run into the fault.
+			openSecond := func(*pgxpool.Conn) error { return pool.Ping(t.Context()) }
+			require.NoError(t, pool.AcquireFunc(t.Context(), openSecond))
+			s, err := postgres.New(pool, postgres.Config{})
+			require.NoError(t, err)
+			defer s.Close()
+			postgres.StopPings(s)
+
+			require.Error(t, fail(s, network))
+			require.Zero(t, pool.Stat().AcquiredConns())
+			assert.Equal(t, []string{"TraceRelease", "BeforeClose"}, seen.hooks)
+		})
+	}
+}
