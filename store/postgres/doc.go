@@ -22,6 +22,10 @@
 // process is busy, and by one connection in a short stall, or by about ten in a long one. A surplus is closed within
 // about ten seconds, and the last connection after three to four idle minutes.
 //
+// Each session asks the server for frequent TCP keepalives, so that it ends soon if a network outage has cost the Store
+// its connection. Values for tcp_keepalives_idle, tcp_keepalives_interval and tcp_user_timeout in the connection string
+// or on the role take precedence. The sessions of a pooler are not changed.
+//
 // [New] uses the application's pool, and does not change its settings. That has several drawbacks:
 //
 //   - Renewals have to wait if the application uses all connections.
@@ -29,6 +33,8 @@
 //     another.
 //   - If one connection turns out to be read-only, as after a failover, the Store closes the pool's idle connections.
 //   - The pool chooses the server, so the Store neither detects a split brain nor moves away from a host that hangs.
+//   - Without connect_timeout, a login to a server that has vanished occupies the pool for two minutes. Such logins can
+//     fill a small pool, and held locks are then lost. Set connect_timeout=2, and allow at least 10 connections.
 //   - The Store cannot see the server's warnings. If an operator cancels a commit that is waiting for a synchronous
 //     standby, the grant counts, although a failover can lose it.
 //   - The pool's hooks and tracer get contexts without the caller's values. A panic in PrepareConn or BeforeAcquire

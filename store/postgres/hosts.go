@@ -117,7 +117,10 @@ func (p *pool) checkServers(cfg *pgxpool.Config, at *address, dialer *net.Dialer
 		}
 
 		if p.target.wantsStandby() {
-			c.AfterConnect = markForReading
+			c.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+				conn.CustomData()[forReading] = true
+				return p.requestKeepalives(ctx, conn)
+			}
 			return nil
 		}
 
