@@ -21,7 +21,7 @@ func (l *Lease) confirm(ctx context.Context, t *ownership.Tracker, sent clock.In
 		return nil
 	}
 
-	limit := replicas.MaxWait(l.trustWindow(), clock.DefaultRenew(l.claim.TTL))
+	limit := limits.MaxConfirm(l.trustWindow(), limits.DefaultRenew(l.claim.TTL))
 	if left > 0 {
 		limit = min(limit, left) // A later confirmation could not revive the lease.
 	}

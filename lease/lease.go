@@ -169,7 +169,7 @@ func (l *Lease) Remaining() time.Duration {
 }
 
 // trustWindow returns how long the lease can be trusted after a successful request was sent.
-func (l *Lease) trustWindow() time.Duration { return l.claim.TTL - clock.DefaultMargin(l.claim.TTL) }
+func (l *Lease) trustWindow() time.Duration { return l.claim.TTL - limits.DefaultMargin(l.claim.TTL) }
 
 // timeout returns the timeout of a call to the store. It is less than a third of the TTL, so that no statement waits in
 // the database for longer than the row lives.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/clock"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
@@ -91,8 +91,8 @@ func TestConfig(t *testing.T) {
 		want = timing{ttl: time.Hour, renew: time.Minute, margin: 6 * time.Minute, drain: time.Hour}
 		want.confirm = 53 * time.Minute * 9 / 10
 		require.Equal(t, want, cfg.timing(time.Hour))
-		for ttl := minTTL; ttl <= clock.MaxTTL; ttl = ttl*3/2 + time.Microsecond {
-			require.NoError(t, cfg.validate(cfg.timing(min(ttl, clock.MaxTTL)), "TTL"), ttl)
+		for ttl := minTTL; ttl <= limits.MaxTTL; ttl = ttl*3/2 + time.Microsecond {
+			require.NoError(t, cfg.validate(cfg.timing(min(ttl, limits.MaxTTL)), "TTL"), ttl)
 		}
 	})
 	bubble(t, "durations without units are rounded up, with one warning each", func(t *testing.T) {

@@ -5,8 +5,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/client/replicas"
-	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 )
 
@@ -26,7 +24,7 @@ func (t timing) trust() time.Duration { return t.ttl - t.margin }
 func (t timing) callTimeout() time.Duration { return limits.Call(t.trust()) }
 
 // maxConfirm returns the longest time for which a new lock may wait until the replicas show it.
-func (t timing) maxConfirm() time.Duration { return replicas.MaxWait(t.trust(), t.renew) }
+func (t timing) maxConfirm() time.Duration { return limits.MaxConfirm(t.trust(), t.renew) }
 
 // timing returns the durations for a lock with the given TTL. If Config.Renew and Config.Margin are set, they keep
 // their ratio to Config.TTL.
@@ -34,8 +32,8 @@ func (cfg Config) timing(ttl time.Duration) timing {
 	t := timing{ttl: limits.WholeMillis(ttl)}
 	t.drain = max(cmp.Or(cfg.Drain, t.ttl), minDuration)
 
-	margin := cmp.Or(cfg.scale(cfg.Margin, t.ttl), clock.DefaultMargin(t.ttl))
-	t.margin = max(margin, clock.MinMargin)
+	margin := cmp.Or(cfg.scale(cfg.Margin, t.ttl), limits.DefaultMargin(t.ttl))
+	t.margin = max(margin, limits.MinMargin)
 
 	renew := max(cfg.renewFor(t.ttl), minRenew)
 	t.renew = min(renew, t.trust()*10/22) // two renewals must fit into the trust window, with 10% jitter
@@ -51,7 +49,7 @@ func (cfg Config) timing(ttl time.Duration) timing {
 // renewFor returns the renewal interval that cfg asks for at this TTL.
 func (cfg Config) renewFor(ttl time.Duration) time.Duration {
 	if cfg.Renew == 0 {
-		return clock.DefaultRenew(ttl)
+		return limits.DefaultRenew(ttl)
 	}
 	return cfg.scale(cfg.Renew, ttl)
 }

@@ -91,7 +91,7 @@ type suspended struct {
 	wall atomic.Int64 // the wall clock at that moment
 }
 
-// Noise is the greatest error of a clock or a timer that is ignored. Real suspensions are far longer, and [MinMargin]
+// Noise is the greatest error of a clock or a timer that is ignored. Real suspensions are far longer, and [limits.MinMargin]
 // covers an error of this size.
 const Noise = time.Millisecond
 
@@ -260,23 +260,6 @@ func Of(t Timestamp) *Clock {
 type Trust struct {
 	Confirmed Instant       // the start of the window
 	Span      time.Duration // the TTL minus the margin
-}
-
-// MinMargin covers the errors of clocks and timers on a healthy machine.
-const MinMargin = 50 * time.Millisecond
-
-// MaxTTL is the longest TTL of a mutex, and MaxRenew is the longest default interval between its renewals.
-const (
-	MaxTTL   = 24 * time.Hour
-	MaxRenew = time.Minute
-)
-
-// DefaultRenew returns a third of the TTL, but at most MaxRenew.
-func DefaultRenew(ttl time.Duration) time.Duration { return min(ttl/3, MaxRenew) }
-
-// DefaultMargin returns a tenth of the TTL, but at least MinMargin and at most half of it.
-func DefaultMargin(ttl time.Duration) time.Duration {
-	return min(max(ttl/10, MinMargin), ttl/2)
 }
 
 // End returns the instant at which the trust window ends.

@@ -19,7 +19,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
@@ -104,17 +103,17 @@ func Recommend(m Measured, g Goals) (Advice, error) {
 	if slices.Min(times) < 0 || min(g.Held, g.Rate) < 0 {
 		return Advice{}, fmt.Errorf("%w: a measured value or a goal is negative", store.ErrInvalid)
 	}
-	if slices.Max(times) > clock.MaxTTL || max(g.Held, g.Rate) > maxCount {
+	if slices.Max(times) > limits.MaxTTL || max(g.Held, g.Rate) > maxCount {
 		return Advice{}, fmt.Errorf("%w: a measured value or a goal is too great: "+
-			"times can be up to %v, numbers up to %d", store.ErrInvalid, clock.MaxTTL, maxCount)
+			"times can be up to %v, numbers up to %d", store.ErrInvalid, limits.MaxTTL, maxCount)
 	}
 
 	g = g.withDefaults()
 	unhurried := g
 	unhurried.Takeover = 0
-	if a, _ := solve(m, unhurried); a.Config.TTL > clock.MaxTTL {
+	if a, _ := solve(m, unhurried); a.Config.TTL > limits.MaxTTL {
 		return Advice{}, fmt.Errorf("%w goals: they need a TTL of %v, and %v is the longest",
-			store.ErrInvalid, a.Config.TTL, clock.MaxTTL)
+			store.ErrInvalid, a.Config.TTL, limits.MaxTTL)
 	}
 
 	a, ok := solve(m, g)
@@ -154,8 +153,8 @@ func solve(m Measured, g Goals) (Advice, bool) {
 	ttl := roundUp(silence * 15 / 8)
 	renew := ttl / 3
 	margin := ttl / 10
-	if renew > clock.MaxRenew || margin < least {
-		renew = roundDown(min(renew, clock.MaxRenew))
+	if renew > limits.MaxRenew || margin < least {
+		renew = roundDown(min(renew, limits.MaxRenew))
 		margin = roundUp(max(margin, least))
 		ttl = roundUp(silence + renew*11/10 + margin)
 	}

@@ -29,7 +29,7 @@ func (c *Caller) LimitWait(now time.Time, wait, attempt, confirm time.Duration) 
 }
 
 // Deadline returns when the caller stops waiting for a response, or the zero time if it never does.
-func (c *Caller) Deadline() time.Time { return earlier(earlier(c.Leaves, c.Ends), c.graceEnds()) }
+func (c *Caller) Deadline() time.Time { return firstDue(firstDue(c.Leaves, c.Ends), c.graceEnds()) }
 
 // graceEnds returns the end of the caller's grace period, or the zero time if the caller has no Until.
 func (c *Caller) graceEnds() time.Time {
@@ -75,8 +75,8 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// earlier returns the earlier of two times. The zero time means never.
-func earlier(a, b time.Time) time.Time {
+// firstDue returns the earlier of two times. The zero time means never.
+func firstDue(a, b time.Time) time.Time {
 	if a.IsZero() {
 		return b
 	}

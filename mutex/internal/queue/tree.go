@@ -70,11 +70,11 @@ func (s summary) plus(t summary) summary {
 		served:    s.served + t.served,
 		endless:   s.endless || t.endless,
 		ends:      later(s.ends, t.ends),
-		until:     earlier(s.until, t.until),
+		until:     firstDue(s.until, t.until),
 		patient:   s.patient || t.patient,
 		deadline:  later(s.deadline, t.deadline),
-		soonest:   earlier(s.soonest, t.soonest),
-		graceEnds: earlier(s.graceEnds, t.graceEnds),
+		soonest:   firstDue(s.soonest, t.soonest),
+		graceEnds: firstDue(s.graceEnds, t.graceEnds),
 	}
 }
 

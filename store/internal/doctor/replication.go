@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
@@ -14,7 +13,10 @@ import (
 )
 
 // confirmTimeout is the default of ConfirmTimeout in package mutex.
-const confirmTimeout = 15300 * time.Millisecond
+var confirmTimeout = limits.MaxConfirm(
+	limits.DefaultTTL-limits.DefaultMargin(limits.DefaultTTL),
+	limits.DefaultRenew(limits.DefaultTTL),
+)
 
 // replication returns the step that waits for the store's replicas, or no step if it has none.
 func (t Target) replication() []Step {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/hosts"
 )
@@ -23,10 +24,7 @@ type Quorum struct {
 
 // A lock survives an outage only if its TTL is about three times as long. The rest of the TTL goes to the margin, to
 // the time since the last renewal, and to a renewal that hangs.
-const (
-	defaultTTL    = 30 * time.Second
-	outagesPerTTL = 3
-)
+const outagesPerTTL = 3
 
 // diagnoseTopology reports how the servers are arranged, and what a failover can cost.
 func (s *Server) diagnoseTopology(ctx context.Context, primary measured, inUse Identity, checks Checks) []store.Finding {
@@ -113,13 +111,14 @@ func (s *Server) describeTopology(ctx context.Context, q *Quorum, standby bool) 
 func (q *Quorum) diagnoseFailover() store.Finding {
 	f := store.Finding{Check: "failover"}
 	takes := fmt.Sprintf("commits stop for about %v when a node dies: locks with the default TTL of %v ",
-		q.Failover, defaultTTL)
+		q.Failover, limits.DefaultTTL)
 	needed := outagesPerTTL * q.Failover
 	switch {
 	case q.Failover == 0:
 		f.Found = fmt.Sprintf("the server does not say how long it takes: locks with the default TTL of %v outlast %v, "+
-			"and a slower one needs a TTL of %d times its length", defaultTTL, defaultTTL/outagesPerTTL, outagesPerTTL)
-	case needed > defaultTTL:
+			"and a slower one needs a TTL of %d times its length",
+			limits.DefaultTTL, limits.DefaultTTL/outagesPerTTL, outagesPerTTL)
+	case needed > limits.DefaultTTL:
 		f.Found = takes + "may be lost"
 		f.Remedy = fmt.Sprintf("%s, or give locks a TTL of %v", q.Faster, needed)
 	default:

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
-	"github.com/aaravsoft/leasehold/internal/clock"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	"github.com/aaravsoft/leasehold/mutex/tune"
 	"github.com/aaravsoft/leasehold/store"
@@ -194,7 +194,7 @@ func TestWarning(t *testing.T) {
 			term, _ := (&runner{Job: Job{TTL: ttl, Grace: ttl}}).leads()
 			assert.Positive(t, term)
 			// Renewals come at most 1.1 R apart.
-			assert.Less(t, term, ttl-clock.DefaultMargin(ttl)-clock.DefaultRenew(ttl)*11/10, "%v", ttl)
+			assert.Less(t, term, ttl-limits.DefaultMargin(ttl)-limits.DefaultRenew(ttl)*11/10, "%v", ttl)
 		}
 	})
 }
