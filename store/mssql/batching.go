@@ -10,9 +10,9 @@ import (
 
 // operations holds the calls that can be batched.
 type operations struct {
-	inserts          *sqlpool.Operation[store.Claim, attempt]
-	insertsAfterWait *sqlpool.Operation[store.Claim, attempt]
-	handoffs         *sqlpool.Operation[store.Claim, attempt]
+	inserts          *sqlpool.Operation[store.Claim, claimResult]
+	insertsAfterWait *sqlpool.Operation[store.Claim, claimResult]
+	handoffs         *sqlpool.Operation[store.Claim, claimResult]
 	nextWaiters      *sqlpool.Operation[lineUpdate, resultRow]
 	pollTimes        *sqlpool.Operation[lineUpdate, resultRow]
 	releases         *sqlpool.Operation[store.Claim, deletion]

@@ -24,7 +24,7 @@ func TestConfirmWithoutGroup(t *testing.T) {
 	require.NoError(t, s.EnsureSchema(t.Context()))
 	require.Positive(t, s.Replicas())
 	lease := grant(t, s, claim("job", time.Minute))
-	look := func() (time.Time, error) {
+	readExpiries := func() (time.Time, error) {
 		t.Helper()
 		confirmed, err := s.Confirm(t.Context(), []store.Lease{lease})
 		require.Len(t, confirmed, 1)
@@ -32,7 +32,7 @@ func TestConfirmWithoutGroup(t *testing.T) {
 	}
 
 	t.Run("the primary alone, or only writable databases, confirm nothing", func(t *testing.T) {
-		confirmed, err := look()
+		confirmed, err := readExpiries()
 		assert.ErrorIs(t, err, store.ErrUnavailable)
 		assert.ErrorContains(t, err, "none of the replicas is a secondary")
 		assert.Zero(t, confirmed)
@@ -41,7 +41,7 @@ func TestConfirmWithoutGroup(t *testing.T) {
 	t.Run("a row with the same name but another owner confirms nothing", func(t *testing.T) {
 		grant(t, open(t, other), claim("job", time.Hour))
 		other.Node.SetState(engine.ReadOnly)
-		confirmed, err := look()
+		confirmed, err := readExpiries()
 		assert.NoError(t, err)
 		assert.Zero(t, confirmed)
 	})
@@ -53,14 +53,14 @@ func TestConfirmWithoutGroup(t *testing.T) {
 		c.TTL = time.Second
 		replicated := grant(t, open(t, other), c)
 		other.Node.SetState(engine.ReadOnly)
-		confirmed, err := look()
+		confirmed, err := readExpiries()
 		assert.NoError(t, err)
 		assert.Equal(t, replicated.Expires, confirmed)
 	})
 
 	t.Run("a replica that does not respond is named", func(t *testing.T) {
 		other.Close()
-		confirmed, err := look()
+		confirmed, err := readExpiries()
 		assert.ErrorIs(t, err, store.ErrUnavailable)
 		assert.ErrorContains(t, err, "replica 192.0.2.1")
 		assert.Zero(t, confirmed)

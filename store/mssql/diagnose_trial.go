@@ -143,7 +143,7 @@ func (s *Store) tryPolling(ctx context.Context, scratch *doctor.Scratch) error {
 	return nil
 }
 
-// tryConfirmation checks that [pool.Look], the query that confirms locks on replicas, finds a lock for its holder and
+// tryConfirmation checks that [pool.ReadExpiries], the query that confirms locks on replicas, finds a lock for its holder and
 // not for another owner.
 func (s *Store) tryConfirmation(ctx context.Context, scratch *doctor.Scratch) error {
 	grant, err := scratch.Grant(ctx, scratch.Claim())
@@ -153,7 +153,7 @@ func (s *Store) tryConfirmation(ctx context.Context, scratch *doctor.Scratch) er
 
 	const newlyGranted = true
 	ofOtherOwner := store.Lease{Name: grant.Name, Owner: scratch.Claim().Owner}
-	seen, err := s.pool.Look(ctx, []store.Lease{grant, ofOtherOwner}, newlyGranted)
+	seen, err := s.pool.ReadExpiries(ctx, []store.Lease{grant, ofOtherOwner}, newlyGranted)
 	if err != nil {
 		return err
 	}

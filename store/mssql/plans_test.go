@@ -118,7 +118,7 @@ func seekingCases(t *testing.T, st *mssql.Store, replicas bool) {
 	require.NoError(t, err)
 	assert.Equal(t, []string{"free"}, free)
 	if replicas {
-		expiries, err := mssql.Look(t.Context(), st, taken)
+		expiries, err := mssql.ReadExpiries(t.Context(), st, taken)
 		require.NoError(t, err)
 		assert.Equal(t, []time.Time{taken.Expires}, expiries)
 	}

@@ -15,7 +15,7 @@ func TestJobRecordsAreBatchedOnBabelfish(t *testing.T) {
 	p.batches.Store(texts)
 	record := store.Claim{Name: "job", Metadata: `{"error":"a \"b\"\n"}`}
 	assert.True(t, p.fitsJSON(record))
-	for _, e := range []sqlpool.Exchange[attempt]{insertMany(texts, []store.Claim{record}), handoffMany(texts, []store.Claim{record})} {
+	for _, e := range []sqlpool.Exchange[claimResult]{insertMany(texts, []store.Claim{record}), handoffMany(texts, []store.Claim{record})} {
 		assert.NotContains(t, e.Args[0], `\`)
 		assert.Contains(t, e.SQL(0), unmaskSQL("c.m", 1024))
 	}

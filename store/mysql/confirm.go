@@ -25,34 +25,34 @@ func (s *Store) Confirm(ctx context.Context, leases []store.Lease) ([]time.Time,
 // node is a [server.Node].
 type node struct {
 	*sqlpool.Pool
-	look batchText // lookSQL
+	readExpiries batchText // expiriesSQL
 }
 
-// Look implements [server.Node].
-func (n node) Look(ctx context.Context, leases []store.Lease, grants bool) (server.Look, error) {
+// ReadExpiries implements [server.Node].
+func (n node) ReadExpiries(ctx context.Context, leases []store.Lease, grants bool) (server.Expiries, error) {
 	claims := make([]entry, len(leases))
 	for i, lease := range leases {
 		claims[i].name = lease.Name
 	}
 
 	q := newRequest(claims)
-	l := server.Look{Expires: make([]time.Time, len(leases))}
-	query := sqlpool.Call{Op: "confirm", Priority: sqlpool.ToConfirm(grants), SQL: q.with(n.look)}
+	seen := server.Expiries{Expires: make([]time.Time, len(leases))}
+	query := sqlpool.Call{Op: "confirm", Priority: sqlpool.ToConfirm(grants), SQL: q.with(n.readExpiries)}
 	err := n.Query(ctx, query, func() {}, func(rows *sql.Rows) error {
 		var packed sql.RawBytes
-		if err := rows.Scan(&l.Server, &l.Replica, &packed); err != nil {
+		if err := rows.Scan(&seen.Server, &seen.Replica, &packed); err != nil {
 			return err
 		}
 
-		attempts, err := q.unpack(packed, time.Time{})
-		for i, r := range attempts {
+		results, err := q.unpack(packed, time.Time{})
+		for i, r := range results {
 			if r.row.Owner == leases[i].Owner {
-				l.Expires[i] = r.row.Expires
+				seen.Expires[i] = r.row.Expires
 			}
 		}
 		return err
 	})
-	return l, err
+	return seen, err
 }
 
 const describeSQL = `SELECT ` + nodeName + `,

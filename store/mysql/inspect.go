@@ -43,11 +43,11 @@ func (s *Store) Break(ctx context.Context, name, owner string) (store.Lease, err
 			build = releaseSQL
 		}
 
-		attempts, err := s.send(ctx, sqlpool.Call{Op: "break", Cancel: true}, s.table.batchText(build), broken)
-		if err != nil || !attempts[0].chosen || attempts[0].row.Left == 0 {
+		results, err := s.send(ctx, sqlpool.Call{Op: "break", Cancel: true}, s.table.batchText(build), broken)
+		if err != nil || !results[0].chosen || results[0].row.Left == 0 {
 			return store.Lease{}, err
 		}
-		return attempts[0].row, nil
+		return results[0].row, nil
 	})
 }
 
@@ -91,12 +91,12 @@ func (s *Store) read(ctx context.Context, call sqlpool.Call, names []string) (ma
 			claims[i].name = name
 		}
 
-		attempts, err := hosts.Retry(func() ([]attempt, error) { return s.send(ctx, call, s.get, claims...) })
+		results, err := hosts.Retry(func() ([]claimResult, error) { return s.send(ctx, call, s.get, claims...) })
 		if err != nil {
 			return nil, err
 		}
 
-		for _, r := range attempts {
+		for _, r := range results {
 			rows[r.row.Name] = r.row
 			rows[r.nextWaiter.Name] = r.nextWaiter
 		}

@@ -46,7 +46,7 @@ func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result
 			entries[n] = entry{name: claims[i].Name, owner: claims[i].Owner, ttl: claims[i].TTL}
 		}
 
-		attempts, err := hosts.Retry(func() ([]attempt, error) {
+		responses, err := hosts.Retry(func() ([]claimResult, error) {
 			return s.send(ctx, sqlpool.Call{Op: "renew", Priority: budget.Renewing}, b, entries...)
 		})
 
@@ -56,7 +56,7 @@ func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result
 				continue
 			}
 
-			results[i] = attempts[n].result("renew", entries[n])
+			results[i] = responses[n].result("renew", entries[n])
 			if errors.Is(results[i].Err, sqlpool.ErrLocked) {
 				skipped = append(skipped, i)
 			}
@@ -95,18 +95,18 @@ func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result
 	return sqlpool.Results(results, valid)
 }
 
-// result turns an attempt into the result of a renewal, release or finish.
-func (a attempt) result(op string, c entry) store.Result {
-	if !a.chosen && isOwner(c, a) { // even if the row has expired, the session that has locked it may be renewing it
+// result turns r into the result of a renewal, release or finish.
+func (r claimResult) result(op string, c entry) store.Result {
+	if !r.chosen && isOwner(c, r) { // even if the row has expired, the session that has locked it may be renewing it
 		return store.Result{Err: locked(op)}
 	}
-	return store.Result{Lease: a.row, Err: store.Lost(c.key(), a.row)}
+	return store.Result{Lease: r.row, Err: store.Lost(c.key(), r.row)}
 }
 
 // startRelease is the nonblocking form of [Store.Release], for the single claim of an Unlock. It sends [releaseSQL].
 func (s *Store) startRelease(c *call.Batch) {
-	resume := func(ctx context.Context, c store.Claim, a attempt, err error) ([]store.Result, error) {
-		result := s.resumeRelease(ctx, c, a, err)
+	resume := func(ctx context.Context, c store.Claim, r claimResult, err error) ([]store.Result, error) {
+		result := s.resumeRelease(ctx, c, r, err)
 		return sqlpool.Results([]store.Result{result}, []int{0})
 	}
 
@@ -115,9 +115,9 @@ func (s *Store) startRelease(c *call.Batch) {
 }
 
 // settleRelease returns the result if the first statement has deleted the row, and no further one is needed.
-func settleRelease(c store.Claim, a attempt) ([]store.Result, bool) {
-	result := a.result("release", releaseEntry(c))
-	return []store.Result{result}, result.Err == nil && a.nextWaiter.Owner != c.Owner
+func settleRelease(c store.Claim, r claimResult) ([]store.Result, bool) {
+	result := r.result("release", releaseEntry(c))
+	return []store.Result{result}, result.Err == nil && r.nextWaiter.Owner != c.Owner
 }
 
 // Release implements [store.Store]. It takes one round trip.
@@ -129,8 +129,8 @@ func (s *Store) Release(ctx context.Context, claims []store.Claim) ([]store.Resu
 
 	sqlpool.Each(valid, store.MaxBatch, func(i int) {
 		release := s.beginRelease(claims[i])
-		a, err := s.releases.operation.Do(ctx, release)
-		results[i] = s.resumeRelease(ctx, claims[i], a, err)
+		r, err := s.releases.operation.Do(ctx, release)
+		results[i] = s.resumeRelease(ctx, claims[i], r, err)
 	})
 	return sqlpool.Results(results, valid)
 }
@@ -146,14 +146,14 @@ func (s *Store) beginRelease(c store.Claim) entry {
 func releaseEntry(c store.Claim) entry { return entry{name: c.Name, owner: c.Owner} }
 
 // resumeRelease continues a release after its batched statement.
-func (s *Store) resumeRelease(ctx context.Context, c store.Claim, a attempt, err error) store.Result {
-	a, err = s.releases.resume(ctx, releaseEntry(c), a, err)
+func (s *Store) resumeRelease(ctx context.Context, c store.Claim, r claimResult, err error) store.Result {
+	r, err = s.releases.resume(ctx, releaseEntry(c), r, err)
 	if err != nil {
 		return store.Result{Err: err}
 	}
 
-	s.leaveLine(ctx, c.Owner, a)
-	return a.result("release", releaseEntry(c))
+	s.leaveLine(ctx, c.Owner, r)
+	return r.result("release", releaseEntry(c))
 }
 
 // Finish implements [store.Finisher]. It takes one round trip.
@@ -165,22 +165,22 @@ func (s *Store) Finish(ctx context.Context, c store.Claim, hold time.Duration) (
 	s.hosts.AllowCommits()
 	finish := entry{name: c.Name, owner: c.Owner, other: store.FinishedOwner(c.Owner), ttl: hold}
 	s.pool.Released(c)
-	a, err := s.finishes.do(ctx, finish)
+	r, err := s.finishes.do(ctx, finish)
 	if err != nil {
-		return a.row, err
+		return r.row, err
 	}
 
-	s.leaveLine(ctx, c.Owner, a)
-	if isFinished(finish, a) {
-		return a.row, nil
+	s.leaveLine(ctx, c.Owner, r)
+	if isFinished(finish, r) {
+		return r.row, nil
 	}
 
-	result := a.result("finish", finish)
+	result := r.result("finish", finish)
 	return result.Lease, result.Err
 }
 
 // isFinished reports whether this call of Finish, or an earlier attempt, has finished the row.
-func isFinished(c entry, a attempt) bool { return a.row.Owner == c.other && a.row.Left > 0 }
+func isFinished(c entry, r claimResult) bool { return r.row.Owner == c.other && r.row.Left > 0 }
 
 // isUnfinished implements [write.due] for finishSQL.
-func isUnfinished(c entry, a attempt) bool { return isOwner(c, a) && !isFinished(c, a) }
+func isUnfinished(c entry, r claimResult) bool { return isOwner(c, r) && !isFinished(c, r) }

@@ -17,7 +17,7 @@ func (s *Store) getInLine(ctx context.Context, c store.Claim, d store.Decision, 
 		return true
 	}
 
-	a, err := s.nextWaiters.do(ctx, entry{
+	r, err := s.nextWaiters.do(ctx, entry{
 		name:   c.Place(),
 		owner:  c.Owner,
 		other:  seen.Owner,
@@ -27,15 +27,15 @@ func (s *Store) getInLine(ctx context.Context, c store.Claim, d store.Decision, 
 	if err != nil {
 		d.Refusal.Again = 0 // without a next-waiter row, it must not poll slowly
 	}
-	return err != nil || a.row.Owner == c.Owner
+	return err != nil || r.row.Owner == c.Owner
 }
 
 // isUnchanged implements [write.due] for setNextWaiterSQL.
-func isUnchanged(c entry, a attempt) bool { return a.row.Owner == c.other }
+func isUnchanged(c entry, r claimResult) bool { return r.row.Owner == c.other }
 
-// leaveLine deletes an owner's next-waiter row if an attempt still shows it. If that fails, the row soon expires.
-func (s *Store) leaveLine(ctx context.Context, owner string, a attempt) {
-	if a.nextWaiter.Owner == owner {
-		_, _ = s.releases.operation.Do(ctx, entry{name: a.nextWaiter.Name, owner: owner})
+// leaveLine deletes an owner's next-waiter row if r still shows it. If that fails, the row soon expires.
+func (s *Store) leaveLine(ctx context.Context, owner string, r claimResult) {
+	if r.nextWaiter.Owner == owner {
+		_, _ = s.releases.operation.Do(ctx, entry{name: r.nextWaiter.Name, owner: owner})
 	}
 }

@@ -106,8 +106,8 @@ func appendClaim(b []byte, format string, c *entry, nextWaiter string) []byte {
 	return fmt.Appendf(b, format, c.name, nextWaiter, c.owner, c.other, c.note, c.ttl.Microseconds(), waited)
 }
 
-// attempt is the result of a batch for one claim.
-type attempt struct {
+// claimResult is the result of a batch for one claim.
+type claimResult struct {
 	now        time.Time
 	token      uint64
 	chosen     bool        // the batch has locked the row, and has changed it if the claim was entitled to
@@ -115,8 +115,8 @@ type attempt struct {
 	nextWaiter store.Lease // the next-waiter row at the same moment; zero if missing
 }
 
-// scan reads the result of a batch. It returns the attempts in the order of the claims.
-func (q request) scan(rows *sql.Rows) ([]attempt, error) {
+// scan reads the result of a batch. It returns the results in the order of the claims.
+func (q request) scan(rows *sql.Rows) ([]claimResult, error) {
 	var now time.Time
 	var token uint64
 	var chosen sql.NullString
@@ -125,9 +125,9 @@ func (q request) scan(rows *sql.Rows) ([]attempt, error) {
 		return nil, err
 	}
 
-	attempts, err := q.unpack(packed, now)
+	results, err := q.unpack(packed, now)
 	if err != nil || !chosen.Valid {
-		return attempts, err
+		return results, err
 	}
 
 	for ordinal := range strings.SplitSeq(chosen.String, ",") {
@@ -135,10 +135,10 @@ func (q request) scan(rows *sql.Rows) ([]attempt, error) {
 		if err != nil {
 			return nil, err
 		}
-		attempts[i].chosen = true
-		attempts[i].token = token
+		results[i].chosen = true
+		results[i].token = token
 	}
-	return attempts, nil
+	return results, nil
 }
 
 // indexOf returns the index of a claim, given its number in the batch. Numbers start at 1.
@@ -154,14 +154,14 @@ func (q request) indexOf(ordinal string) (int, error) {
 // unpack parses a JSON object that maps the number of each claim to "row|next waiter". The server may truncate or drop a long
 // string without an error, and a missing row would look like a lost lease. So unpack fails unless every claim is
 // present.
-func (q request) unpack(packed []byte, now time.Time) ([]attempt, error) {
+func (q request) unpack(packed []byte, now time.Time) ([]claimResult, error) {
 	rows := make(map[string]string, len(q.claims))
 	err := json.Unmarshal(packed, &rows)
 	if err != nil || len(rows) != len(q.claims) {
 		return nil, sqlpool.ErrNoResult
 	}
 
-	attempts := make([]attempt, len(q.claims))
+	results := make([]claimResult, len(q.claims))
 	for ordinal, both := range rows {
 		i, err := q.indexOf(ordinal)
 		if err != nil {
@@ -173,7 +173,7 @@ func (q request) unpack(packed []byte, now time.Time) ([]attempt, error) {
 			return nil, sqlpool.ErrNoResult
 		}
 
-		r := &attempts[i]
+		r := &results[i]
 		r.now = now
 		r.row, err = unpackRow(q.claims[i].name, row, now)
 		if err != nil {
@@ -185,7 +185,7 @@ func (q request) unpack(packed []byte, now time.Time) ([]attempt, error) {
 			return nil, err
 		}
 	}
-	return attempts, nil
+	return results, nil
 }
 
 // unpackRow parses "owner,acquired,renewed,expires,metadata", where the metadata may be missing. An empty string means

@@ -17,9 +17,9 @@ import (
 	"github.com/aaravsoft/leasehold/store/internal/server"
 )
 
-// lookSQL reads the expiries of some leases. The same statement identifies the node and says whether it is a standby,
+// expiriesSQL reads the expiries of some leases. The same statement identifies the node and says whether it is a standby,
 // because either could change between two statements. LIMIT 1 makes the planner look up each row by its key.
-const lookSQL = `SELECT pg_postmaster_start_time(), pg_is_in_recovery(), c.n, l.expires
+const expiriesSQL = `SELECT pg_postmaster_start_time(), pg_is_in_recovery(), c.n, l.expires
 FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS c (name, owner, n)
 LEFT JOIN LATERAL (
 	SELECT owner, expires
@@ -32,8 +32,8 @@ const naming = "list every node that can become primary once, with a connection 
 
 // node is a [server.Node].
 type node struct {
-	pool *pool
-	look string // lookSQL
+	pool         *pool
+	readExpiries string // expiriesSQL
 }
 
 // addReplicas opens the replicas in cfg. If it fails, it closes the store.
@@ -45,7 +45,7 @@ func (s *Store) addReplicas(cfg Config) error {
 	replica := func(p *pool) server.Node {
 		p.replica = true
 		p.history.Limit = servererr.MaxReplicaOutage
-		return node{p, s.sql.look}
+		return node{p, s.sql.readExpiries}
 	}
 
 	err := s.server.OpenReplicas(cfg.Replicas, func(text string) (r server.Replica, _ error) {
@@ -91,12 +91,12 @@ func (n node) Close() error {
 	return nil
 }
 
-// Look implements [server.Node].
-func (n node) Look(ctx context.Context, leases []store.Lease, grants bool) (server.Look, error) {
-	l := server.Look{Expires: make([]time.Time, len(leases))}
+// ReadExpiries implements [server.Node].
+func (n node) ReadExpiries(ctx context.Context, leases []store.Lease, grants bool) (server.Expiries, error) {
+	seen := server.Expiries{Expires: make([]time.Time, len(leases))}
 	names := column(leases, func(l store.Lease) string { return l.Name })
 	owners := column(leases, func(l store.Lease) string { return l.Owner })
-	c := request{op: "confirm", cancel: true, planned: true, sql: n.look, args: []any{names, owners}}
+	c := request{op: "confirm", cancel: true, planned: true, sql: n.readExpiries, args: []any{names, owners}}
 	if !grants {
 		c.priority = budget.Renewing
 	}
@@ -105,17 +105,17 @@ func (n node) Look(ctx context.Context, leases []store.Lease, grants bool) (serv
 		var ordinal int
 		var started time.Time
 		var expires *time.Time
-		if err := rows.Scan(&started, &l.Replica, &ordinal, &expires); err != nil {
+		if err := rows.Scan(&started, &seen.Replica, &ordinal, &expires); err != nil {
 			return err
 		}
 
-		l.Server = serverName(started)
+		seen.Server = serverName(started)
 		if expires != nil {
-			l.Expires[ordinal-1] = expires.UTC()
+			seen.Expires[ordinal-1] = expires.UTC()
 		}
 		return nil
 	})
-	return l, err
+	return seen, err
 }
 
 // serverName identifies a server by its start time in microseconds, because a PostgreSQL server has no unique name.

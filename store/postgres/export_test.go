@@ -23,7 +23,7 @@ func Age(s *Store) {
 func Calm(s *Store) {
 	s.sweeper.Stop()
 	q := s.queues
-	for _, queue := range []*batch.Queue[store.Claim, attempt]{q.inserts, q.grants, q.polls, q.handoffs} {
+	for _, queue := range []*batch.Queue[store.Claim, claimResult]{q.inserts, q.grants, q.polls, q.handoffs} {
 		queue.Slots, queue.Overdue = 1, 0
 	}
 	for _, queue := range []*batch.Queue[store.Claim, outcome]{q.releases.first, q.releases.again, q.finishes.first} {

@@ -79,7 +79,7 @@ func (s *Store) openEach(each []address) (nodes []server.Host) {
 		}
 
 		p.replica = true
-		n := node{p, s.sql.look}
+		n := node{p, s.sql.readExpiries}
 		nodes = append(nodes, server.Host{
 			Node:     n,
 			Identify: n.Identify,

@@ -89,7 +89,7 @@ func (s *Set) noticeOverdue(now time.Time, p *Plan) {
 		}
 
 		b.moveTo(&f.overdue)
-		s.turns.blocked(now, b)
+		s.nameOrder.blocked(now, b)
 		f.stalled++
 		if !f.slow() {
 			s.unassign(b)

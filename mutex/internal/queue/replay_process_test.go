@@ -297,10 +297,10 @@ func slots(prefix string, n int) (names []string) {
 	return names
 }
 
-// any returns the queue for a set of names, which must be sorted. For rotate, see [queue.Turns].
+// any returns the queue for a set of names, which must be sorted. For rotate, see [queue.NameOrder].
 func (p *process) any(names []string, rotate bool) *setQueue {
 	q := &setQueue{all: names, owners: map[*queue.Bid]store.Claim{}, cancels: map[*queue.Bid]func(){}}
-	q.rules = queue.NewSet(names, true, &queue.Turns{Rotate: rotate}, p.Rand)
+	q.rules = queue.NewSet(names, true, &queue.NameOrder{Rotate: rotate}, p.Rand)
 	q.init(p, &q.rules.Callers, q.advance)
 	return q
 }

@@ -35,7 +35,7 @@ func TestSetSurvivesAnyOrderOfEvents(t *testing.T) {
 		for i := range []int{1, 3, 20}[seed%3] {
 			names = append(names, fmt.Sprintf("%02d", i))
 		}
-		w := &setWorld{T: t, Rand: rand.New(rand.NewPCG(uint64(seed), 0)), set: NewSet(names, seed%5 > 0, &Turns{Rotate: seed%2 == 0}, rand.New(rand.NewPCG(uint64(seed), 1))), now: time.Unix(1e9, 0), open: map[*Bid]bool{}}
+		w := &setWorld{T: t, Rand: rand.New(rand.NewPCG(uint64(seed), 0)), set: NewSet(names, seed%5 > 0, &NameOrder{Rotate: seed%2 == 0}, rand.New(rand.NewPCG(uint64(seed), 1))), now: time.Unix(1e9, 0), open: map[*Bid]bool{}}
 		for range 300 {
 			w.disturb()
 			w.next()

@@ -60,15 +60,15 @@ type Budget struct {
 
 	mu        sync.Mutex
 	usage     usage
-	waiting   []*Turn     // in the order of Enqueue
+	waiting   []*Permit   // in the order of Enqueue
 	admitter  *time.Timer // calls admit
 	reviewer  *time.Timer // calls review
 	reviewing bool        // reviewer is running; an idle store has no timer
 	closed    bool
 }
 
-// Turn is the permission of one call to use a connection.
-type Turn struct {
+// Permit allows one call to use a connection.
+type Permit struct {
 	Call
 
 	// Granted is set by the caller before [Budget.Leave] if its statement has granted a lock. That proves that the server
@@ -85,7 +85,7 @@ type Turn struct {
 }
 
 // Waited returns how long the call has waited for other calls.
-func (t *Turn) Waited() time.Duration { return t.started.Sub(t.arrived) }
+func (p *Permit) Waited() time.Duration { return p.started.Sub(p.arrived) }
 
 // New returns a Budget of one connection.
 func New(cfg Config) *Budget {
@@ -109,27 +109,27 @@ func New(cfg Config) *Budget {
 
 // Enter waits until a call may take a connection. It fails only if ctx is canceled. Otherwise the caller must call
 // [Budget.Leave] after it has returned the connection to the pool.
-func (b *Budget) Enter(ctx context.Context, c Call) (*Turn, error) {
+func (b *Budget) Enter(ctx context.Context, c Call) (*Permit, error) {
 	taken := takeShares(ctx, b.sharesOf(c))
 	if !taken {
 		return nil, Crowded(ctx)
 	}
 
-	t := &Turn{Call: c, arrived: time.Now(), longestWait: LongStall}
+	p := &Permit{Call: c, arrived: time.Now(), longestWait: LongStall}
 	if deadline, ok := ctx.Deadline(); ok {
-		t.longestWait = min(LongStall, deadline.Sub(t.arrived)/2)
+		p.longestWait = min(LongStall, deadline.Sub(p.arrived)/2)
 	}
 
-	started := b.wait(t, ctx.Done())
+	started := b.wait(p, ctx.Done())
 	if !started {
 		returnShares(b.sharesOf(c))
 		return nil, Crowded(ctx)
 	}
 
-	if !t.behind.IsZero() {
-		b.config.Check(t.behind)
+	if !p.behind.IsZero() {
+		b.config.Check(p.behind)
 	}
-	return t, nil
+	return p, nil
 }
 
 // Crowded returns the error of a call whose context was canceled while all the connections that it may use were busy.
@@ -137,13 +137,13 @@ func Crowded(ctx context.Context) error {
 	return fmt.Errorf("%w while other calls used the connections", ctx.Err())
 }
 
-// Leave ends a turn. claims is the number of claims that the statement has carried, if any, and err is its error.
-func (b *Budget) Leave(t *Turn, claims int, err error) {
-	defer returnShares(b.sharesOf(t.Call))
+// Leave returns a permit. claims is the number of claims that the statement has carried, if any, and err is its error.
+func (b *Budget) Leave(p *Permit, claims int, err error) {
+	defer returnShares(b.sharesOf(p.Call))
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.usage.end(t, claims, err, len(b.waiting), time.Now())
+	b.usage.end(p, claims, err, len(b.waiting), time.Now())
 	b.admit()
 }
 
@@ -195,35 +195,35 @@ func Enqueue[W any](queue []W, w W, callOf func(W) Call) []W {
 	return slices.Insert(queue, at, w)
 }
 
-// wait reports whether the turn has started before canceled was closed.
-func (b *Budget) wait(t *Turn, canceled <-chan struct{}) bool {
+// wait reports whether the permit was given before canceled was closed.
+func (b *Budget) wait(p *Permit, canceled <-chan struct{}) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
 	b.scheduleReview()
-	t.admitted = make(chan struct{})
-	b.waiting = Enqueue(b.waiting, t, func(t *Turn) Call { return t.Call })
+	p.admitted = make(chan struct{})
+	b.waiting = Enqueue(b.waiting, p, func(p *Permit) Call { return p.Call })
 	b.admit()
 
 	b.mu.Unlock()
 
 	select {
-	case <-t.admitted:
+	case <-p.admitted:
 	case <-canceled:
 	}
 
 	b.mu.Lock()
 
-	b.waiting = slices.DeleteFunc(b.waiting, func(w *Turn) bool { return w == t })
-	return !t.started.IsZero()
+	b.waiting = slices.DeleteFunc(b.waiting, func(w *Permit) bool { return w == p })
+	return !p.started.IsZero()
 }
 
 // admit starts the calls that are due, and sets the timer for the next one. b.mu must be held.
 func (b *Budget) admit() {
 	now := time.Now()
 	var next time.Time
-	b.waiting = slices.DeleteFunc(b.waiting, func(t *Turn) (started bool) {
-		at, why := b.usage.due(t)
+	b.waiting = slices.DeleteFunc(b.waiting, func(p *Permit) (started bool) {
+		at, why := b.usage.due(p)
 		switch {
 		case b.closed:
 			why = fits
@@ -236,8 +236,8 @@ func (b *Budget) admit() {
 			return false
 		}
 
-		b.usage.start(t, why, now)
-		close(t.admitted)
+		b.usage.start(p, why, now)
+		close(p.admitted)
 		return true
 	})
 

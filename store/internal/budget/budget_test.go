@@ -68,7 +68,7 @@ type statement struct {
 // do returns how long the call has waited for its turn.
 func (p *pool) do(ctx context.Context, s statement) time.Duration {
 	began := time.Now()
-	turn, err := p.Enter(ctx, s.Call)
+	permit, err := p.Enter(ctx, s.Call)
 	waited := time.Since(began)
 	if assert.NoError(p.t, err) {
 		p.change(func() {
@@ -78,8 +78,8 @@ func (p *pool) do(ctx context.Context, s statement) time.Duration {
 		})
 		time.Sleep(max(s.takes, time.Until(s.until)))
 		p.change(func() { p.inUse-- })
-		turn.Granted = s.grants
-		p.Leave(turn, s.claims, s.err)
+		permit.Granted = s.grants
+		p.Leave(permit, s.claims, s.err)
 	}
 	return waited
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// Look is the result of reading some leases on one node. All fields must come from one statement, because a second
+// Expiries is the result of reading some leases on one node. All fields must come from one statement, because a second
 // statement might reach another node.
-type Look struct {
+type Expiries struct {
 	Server  string // identifies the node that has responded
 	Replica bool   // it is not a primary
 	Expires []time.Time
@@ -36,13 +36,13 @@ func (s *Server) Confirm(ctx context.Context, leases []store.Lease) ([]time.Time
 		return confirmed, nil
 	}
 
-	looks := make([]Look, len(s.replicas))
+	responses := make([]Expiries, len(s.replicas))
 	errs := make([]error, len(s.replicas))
 	grants := !slices.ContainsFunc(leases, func(l store.Lease) bool { return l.Left > 0 }) // see [store.Confirmer]
 	var wait sync.WaitGroup
 
 	for i, n := range s.replicas {
-		wait.Go(func() { looks[i], errs[i] = n.Look(ctx, leases, grants) })
+		wait.Go(func() { responses[i], errs[i] = n.ReadExpiries(ctx, leases, grants) })
 	}
 	wait.Wait()
 
@@ -52,12 +52,12 @@ func (s *Server) Confirm(ctx context.Context, leases []store.Lease) ([]time.Time
 		if errs[i] != nil {
 			return confirmed, fmt.Errorf("replica %s: %w", n.Address, errs[i])
 		}
-		if other, twice := byServer[looks[i].Server]; twice {
-			same := fmt.Sprintf("%s and %s lead to the same server (%s)", other.Address, n.Address, looks[i].Server)
+		if other, twice := byServer[responses[i].Server]; twice {
+			same := fmt.Sprintf("%s and %s lead to the same server (%s)", other.Address, n.Address, responses[i].Server)
 			return confirmed, s.wrong(same)
 		}
-		byServer[looks[i].Server] = n
-		anyReplica = anyReplica || looks[i].Replica
+		byServer[responses[i].Server] = n
+		anyReplica = anyReplica || responses[i].Replica
 	}
 
 	none := "none of the replicas is a " + s.primary.Replica
@@ -69,9 +69,9 @@ func (s *Server) Confirm(ctx context.Context, leases []store.Lease) ([]time.Time
 		return confirmed, &store.UnavailableError{Op: "confirm", Err: errors.New(none + ": " + s.primary.Naming)}
 	}
 
-	copy(confirmed, looks[0].Expires)
-	for _, l := range looks[1:] {
-		for i, expires := range l.Expires {
+	copy(confirmed, responses[0].Expires)
+	for _, seen := range responses[1:] {
+		for i, expires := range seen.Expires {
 			if expires.Before(confirmed[i]) {
 				confirmed[i] = expires
 			}

@@ -14,18 +14,20 @@ import (
 
 type node struct {
 	address string
-	look    Look
+	seen    Expiries
 	err     error
 }
 
-func (n node) Look(context.Context, []store.Lease, bool) (Look, error) { return n.look, n.err }
-func (n node) Describe(context.Context) (d Description, err error)     { return d, n.err }
-func (node) Close() error                                              { return nil }
+func (n node) ReadExpiries(context.Context, []store.Lease, bool) (Expiries, error) {
+	return n.seen, n.err
+}
+func (n node) Describe(context.Context) (d Description, err error) { return d, n.err }
+func (node) Close() error                                          { return nil }
 
 func TestConfirm(t *testing.T) {
 	early, late := time.Unix(1, 0), time.Unix(2, 0)
 	shows := func(address, server string, replica bool, expires ...time.Time) node {
-		return node{address: address, look: Look{Server: server, Replica: replica, Expires: expires}}
+		return node{address: address, seen: Expiries{Server: server, Replica: replica, Expires: expires}}
 	}
 	silent := node{address: "c", err: errors.New("no response")}
 	leases := make([]store.Lease, 2)

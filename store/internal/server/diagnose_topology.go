@@ -171,7 +171,7 @@ func (s *Server) diagnoseReplicas(ctx context.Context, primary measured) (list [
 	for _, n := range s.replicas {
 		m, err := measure(ctx, n)
 		if err == nil {
-			_, err = n.Look(ctx, []store.Lease{{Name: "leasehold doctor", Owner: "doctor"}}, false)
+			_, err = n.ReadExpiries(ctx, []store.Lease{{Name: "leasehold doctor", Owner: "doctor"}}, false)
 		}
 		if err != nil {
 			list = append(list, servererr.FailedCheck("replica "+n.Address, err))

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// Turns decides which of several free names a process asks for first. It outlives a [Set], which ends when no caller waits.
-type Turns struct {
+// NameOrder decides which of several free names a process asks for first. It outlives a [Set], which ends when no
+// caller waits.
+type NameOrder struct {
 	// Rotate makes the process prefer the name that it has held least recently, so that every name gets its turn. It is
 	// false for the slots of a semaphore, which are interchangeable.
 	Rotate bool
@@ -32,26 +33,26 @@ func (r rank) compare(other rank) int {
 	}
 }
 
-func (t *Turns) granted(now time.Time, name string) {
-	if t.Rotate {
-		t.set(name, rank{at: now})
+func (o *NameOrder) granted(now time.Time, name string) {
+	if o.Rotate {
+		o.set(name, rank{at: now})
 	} else {
-		t.set(name, rank{preferred: true})
+		o.set(name, rank{preferred: true})
 	}
 }
 
 // blocked moves a name whose row seems to be blocked by a row lock behind all other names, for one TTL.
-func (t *Turns) blocked(now time.Time, b *Bid) { t.set(b.Name, rank{at: now.Add(b.Claim.TTL)}) }
+func (o *NameOrder) blocked(now time.Time, b *Bid) { o.set(b.Name, rank{at: now.Add(b.Claim.TTL)}) }
 
-func (t *Turns) set(name string, r rank) {
-	if t.ranks == nil {
-		t.ranks = map[string]rank{}
+func (o *NameOrder) set(name string, r rank) {
+	if o.ranks == nil {
+		o.ranks = map[string]rank{}
 	}
-	t.ranks[name] = r
+	o.ranks[name] = r
 }
 
 // sort puts names in the order in which to try them. Ties are shuffled, so that processes rarely ask for the same name.
-func (t *Turns) sort(r *rand.Rand, names []string) {
+func (o *NameOrder) sort(r *rand.Rand, names []string) {
 	type turn struct {
 		name string
 		rank rank
@@ -62,7 +63,7 @@ func (t *Turns) sort(r *rand.Rand, names []string) {
 	for i, name := range names {
 		at := below(r, i+1)
 		turns[i] = turns[at]
-		turns[at] = turn{name: name, rank: t.ranks[name]}
+		turns[at] = turn{name: name, rank: o.ranks[name]}
 	}
 
 	slices.SortFunc(turns, func(a, b turn) int { return a.rank.compare(b.rank) })
