@@ -33,6 +33,9 @@ import (
 // their names, to avoid deadlocks. For a LockAll or a writer, a single call covers all rows, and takes the round trips
 // of one fence for each row.
 //
+// On SQL Server and MySQL, a fence lets a blocked renewal go first, so parallel transactions do not cost the lock. That
+// holds if each commits within about 3 s of its fence, and within a tenth of the TTL.
+//
 // The lease's row decides the result, not the guard's context. So Fence can still succeed after the lock was reported
 // as lost, provided that no other holder has had it.
 //

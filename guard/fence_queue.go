@@ -15,7 +15,7 @@ import (
 // fenceQueue keeps the fences of one grant from starving its renewals.
 //
 // On SQL Server and MySQL, a fence blocks renewals until its transaction ends, and a renewal waits for the row only
-// briefly. Parallel workers could therefore keep the row locked until the lease expires. So no fence is sent while a
+// briefly. Parallel workers could therefore keep the row locked until the lease expires. So fences wait while a
 // renewal is blocked. Fences that exclude each other also wait for their turn here instead of on the server, so that few of
 // them are ahead of a renewal.
 //
@@ -35,8 +35,8 @@ const (
 	// fenceTurns is enough to keep the row busy while an earlier transaction commits.
 	fenceTurns = 2
 
-	// maxFenceStall is longer than the backoff of a renewal, so a retry finds the row free.
-	maxFenceStall = 2 * time.Second
+	// maxFenceStall allows for a slow commit, and for the backoff of the renewal that follows it.
+	maxFenceStall = 5 * time.Second
 
 	// maxPassed bounds the memory of a grant, which is not told when the application ends a transaction.
 	maxPassed = 256
@@ -84,9 +84,15 @@ func (c *Control) fenceQueue() *fenceQueue {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.fences == nil {
-		c.fences = &fenceQueue{turns: make(chan struct{}, fenceTurns)}
+	if c.fences != nil {
+		return c.fences
 	}
+
+	turns := fenceTurns
+	if c.composite.Load() != nil {
+		turns = 1 // such a fence keeps its first row locked for many round trips, so a second one would only wait
+	}
+	c.fences = &fenceQueue{turns: make(chan struct{}, turns)}
 	return c.fences
 }
 

@@ -15,8 +15,8 @@ func (g *Guard) beginError(err error) error {
 	switch {
 	case g.isUnlocked():
 		err = afterUnlock(err)
-	case g.Context().Err() != nil:
-		err = g.withCancellation(err)
+	case g.interrupted(err):
+		err = withCancellation(err)
 	case g.control.shared.Dialect().Disconnected(err):
 		err = fmt.Errorf("%w: %w", dialect.ErrDisconnected, err)
 	}
@@ -30,21 +30,32 @@ func (g *Guard) beginError(err error) error {
 	return err
 }
 
-// interrupted reports whether the guard's context was canceled, and err is an error that drivers return in that case. A
-// deadline does not count, because a database that does not respond in time may well be down.
-func (g *Guard) interrupted(err error) bool {
-	if err == nil || errors.Is(err, store.ErrLost) {
-		return false
-	}
-	canceled := errors.Is(g.Context().Err(), context.Canceled)
-	return canceled && g.control.shared.Dialect().Interrupted(err)
-}
-
-// withCancellation makes the error of an interrupted statement, such as [driver.ErrBadConn], also match context.Canceled.
-// It returns any other error unchanged, because applications compare their own errors with ==.
-func (g *Guard) withCancellation(err error) error {
-	if g.interrupted(err) && !errors.Is(err, context.Canceled) {
-		return fmt.Errorf("%w: %w", context.Canceled, err)
+// workError returns the error of a DoTx whose function has returned err. The application's own errors stay unchanged,
+// because it may compare them with ==.
+func (g *Guard) workError(err error) error {
+	if g.isCanceled() && g.control.shared.Dialect().Interrupted(err) {
+		return withCancellation(err)
 	}
 	return err
+}
+
+// interrupted reports whether a cancellation explains the error of a statement that DoTx itself has sent.
+func (g *Guard) interrupted(err error) bool {
+	if err == nil || errors.Is(err, store.ErrLost) || !g.isCanceled() {
+		return false
+	}
+	rules := g.control.shared.Dialect()
+	return rules.Interrupted(err) || rules.Disconnected(err)
+}
+
+// isCanceled reports whether the guard's context was canceled. A deadline does not count, because a database that does not
+// respond in time may well be down.
+func (g *Guard) isCanceled() bool { return errors.Is(g.Context().Err(), context.Canceled) }
+
+// withCancellation makes the error of an interrupted statement, such as "bad connection", match context.Canceled.
+func withCancellation(err error) error {
+	if errors.Is(err, context.Canceled) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", context.Canceled, err)
 }

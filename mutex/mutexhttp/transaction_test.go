@@ -90,7 +90,9 @@ func TestInterruptedDoTxIsLoggedUnlessTheClientHasHungUp(t *testing.T) {
 			return &mutex.UnavailableError{Op: "fence", Err: ctx.Err()}
 		}})
 		statusFor(ctx, g.Fence(ctx, nil))
+		statusFor(ctx, sql.ErrTxDone) // from the application's own Commit
 		assert.Empty(t, r.log.String())
+		assert.Equal(t, http.StatusInternalServerError, statusFor(t.Context(), sql.ErrTxDone), "without a hang-up, it is a bug")
 	})
 }
 

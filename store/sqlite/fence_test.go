@@ -114,6 +114,14 @@ func TestTransactionsBackToBackDoNotStarveTheRenewal(t *testing.T) {
 		for range 20 {
 			require.NoError(t, locks.DoTx(g.Context(), db, "import", slowly, mutex.WithJoin()))
 		}
+
+		for range 20 {
+			tx := begin(t, db)
+			require.NoError(t, slowly(g.Context(), tx))
+			require.NoError(t, g.Fence(g.Context(), tx))
+			require.NoError(t, tx.Commit())
+			time.Sleep(10 * time.Millisecond) // as the comment of Fence advises
+		}
 		require.NoError(t, g.Unlock())
 	})
 }

@@ -20,7 +20,8 @@ type Rules struct {
 	// every level that the driver accepts.
 	Isolation func(sql.IsolationLevel) error
 
-	// Disconnect reports whether an error of the store's own driver means that a connection has failed. It may be nil.
+	// Disconnect reports whether an error is specific to the store's driver, and means that a connection has failed. It
+	// may be nil.
 	Disconnect func(error) bool
 
 	// Admit is the first step on the connection of a transaction, unless it is nil. It may delay or refuse the transaction,

@@ -26,17 +26,16 @@ const (
 
 // Disconnected reports whether err means that a connection has broken, or could not be opened.
 func (d Rules) Disconnected(err error) bool {
-	if d.Disconnect != nil && d.Disconnect(err) {
-		return true
-	}
-
-	return isAny(err, driver.ErrBadConn, sql.ErrConnDone, io.EOF, io.ErrUnexpectedEOF) ||
+	return d.givenUp(err) ||
+		isAny(err, io.EOF, io.ErrUnexpectedEOF) ||
 		errors.As(err, new(*net.OpError)) ||
 		hasSQLState(err, postgresDisconnects...)
 }
 
 // Interrupted reports whether canceling the context of a transaction can cause err. Drivers do not always return the
 // context's error, because database/sql rolls the transaction back and closes its connection concurrently.
+//
+// Plain I/O errors do not count, because err may come from the application's own work.
 func (d Rules) Interrupted(err error) bool {
 	type sqliteError interface {
 		error
@@ -46,7 +45,15 @@ func (d Rules) Interrupted(err error) bool {
 		return true
 	}
 
-	return isAny(err, context.Canceled, sql.ErrTxDone) || hasSQLState(err, postgresCanceled) || d.Disconnected(err)
+	return isAny(err, context.Canceled, sql.ErrTxDone) || hasSQLState(err, postgresCanceled) || d.givenUp(err)
+}
+
+// givenUp reports whether database/sql or the driver says that it has given up a connection.
+func (d Rules) givenUp(err error) bool {
+	if d.Disconnect != nil && d.Disconnect(err) {
+		return true
+	}
+	return isAny(err, driver.ErrBadConn, sql.ErrConnDone)
 }
 
 func isAny(err error, targets ...error) bool {
