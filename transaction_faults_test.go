@@ -231,20 +231,21 @@ func (s *service) vanishAfterFence(t *testing.T, dsn string) {
 func TestWriterWithParallelTransactionsKeepsItsLock(t *testing.T) {
 	t.Parallel()
 	pace.Long(t)
-	const ttl = 20 * time.Second
+	const ttl = 30 * time.Second
 	for _, driver := range []string{"pgx", "mysql"} {
 		t.Run(driver, func(t *testing.T) {
 			t.Parallel()
 			s := startService(t, driver)
 			network, dsn := behindProxy(t, s.address, s.dsn)
-			network.Delay(0, 10*time.Millisecond)
+			network.Delay(0, 30*time.Millisecond)
 			db := s.connect(t, dsn)
 
 			var commits atomic.Int64
-			err := s.locks.RWLock("import", 40).Write(t.Context(), func(ctx context.Context) error {
+			err := s.locks.RWLock("import", 60).Write(t.Context(), func(ctx context.Context) error {
 				began := time.Now()
 				var workers errgroup.Group
-				for range 32 {
+				for range 8 {
+					time.Sleep(250 * time.Millisecond) // so that the transactions overlap without a gap
 					workers.Go(func() (err error) {
 						for err == nil && time.Since(began) < ttl {
 							err = s.locks.DoTx(ctx, db, "import", appendEvent, mutex.WithJoin())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"sync"
 	"testing"
 	"time"
 
@@ -16,7 +17,11 @@ import (
 
 func TestParallelTransactionsDoNotStarveTheRenewal(t *testing.T) {
 	t.Parallel()
-	const ttl = 6 * time.Second
+	const ttl = 9 * time.Second
+
+	// The load ends before a starved lock would be lost. A rollback would wait for a mutex of database/sql, and so
+	// stop the fake time.
+	const busyFor = 6 * time.Second
 	type work = func(context.Context) error
 
 	holds := map[string]func(context.Context, *mutex.Client, work) error{
@@ -51,22 +56,32 @@ func TestParallelTransactionsDoNotStarveTheRenewal(t *testing.T) {
 		for commitName, commit := range commits {
 			bubble(t, holdName+" with "+commitName, func(t *testing.T) {
 				sim := server(t)
-				locks := client(t, ready(t, sim), mutex.Config{TTL: ttl})
+				var unrenewed sync.Map
+				locks := client(t, ready(t, sim), mutex.Config{TTL: ttl, Hooks: mutex.Hooks{
+					Acquired: func(e mutex.Event) { unrenewed.Store(e.Name, nil) },
+					Renewed:  func(e mutex.Event) { unrenewed.Delete(e.Name) },
+				}})
 				db := database(t, sim)
-				sim.Wire.Inject(tds.Fault{Place: tds.AtReply, Effect: tds.Delay(20 * time.Millisecond)})
 
 				err := hold(t.Context(), locks, func(ctx context.Context) error {
+					latency := sim.Wire.Inject(tds.Fault{Place: tds.AtReply, Effect: tds.Delay(20 * time.Millisecond)})
 					g, _ := mutex.FromContext(ctx, "import")
 					began := time.Now()
 					var workers errgroup.Group
 					for range 32 {
 						workers.Go(func() (err error) {
-							for err == nil && time.Since(began) < ttl {
+							for err == nil && time.Since(began) < busyFor {
 								err = commit(g, db)
 							}
 							return err
 						})
 					}
+
+					time.Sleep(busyFor)
+					for name := range unrenewed.Range {
+						t.Errorf("%s was not renewed", name)
+					}
+					latency.Off()
 					return workers.Wait()
 				})
 				require.NoError(t, err)
