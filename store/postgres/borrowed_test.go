@@ -2,10 +2,13 @@ package postgres_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/url"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/multitracer"
@@ -16,6 +19,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/internal/testkit/proxy"
 	"github.com/aaravsoft/leasehold/internal/testkit/situations"
+	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/postgres"
 )
 
@@ -106,4 +110,38 @@ func TestDeadConnectionLeavesTheApplicationsPoolAtOnce(t *testing.T) {
 			assert.Equal(t, []string{"TraceRelease", "BeforeClose"}, seen.hooks)
 		})
 	}
+}
+
+func TestHangingLoginsLeaveASlotInTheApplicationsPool(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		reached := errors.New("the new primary was dialed")
+		failoverEnds := time.Now().Add(9 * time.Second)
+		cfg, err := pgxpool.ParseConfig("postgres://app@127.0.0.1/orders?sslmode=disable&pool_max_conns=4")
+		require.NoError(t, err)
+		cfg.ConnConfig.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
+		cfg.ConnConfig.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) {
+			if time.Now().Before(failoverEnds) {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			return nil, reached
+		}
+		pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
+		require.NoError(t, err)
+		defer pool.Close()
+		s, err := postgres.New(pool, postgres.Config{})
+		require.NoError(t, err)
+		defer s.Close()
+
+		renew := func(timeout time.Duration) error {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			return first(s.Renew(ctx, []store.Claim{claim("job", time.Minute)}))
+		}
+		for time.Now().Before(failoverEnds) {
+			require.ErrorIs(t, renew(500*time.Millisecond), store.ErrUnavailable)
+		}
+		require.ErrorIs(t, renew(5*time.Second), reached)
+	})
 }

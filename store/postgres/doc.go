@@ -33,8 +33,9 @@
 //     another.
 //   - If one connection turns out to be read-only, as after a failover, the Store closes the pool's idle connections.
 //   - The pool chooses the server, so the Store neither detects a split brain nor moves away from a host that hangs.
-//   - Without connect_timeout, a login to a server that has vanished occupies the pool for two minutes. Such logins can
-//     fill a small pool, and held locks are then lost. Set connect_timeout=2, and allow at least 10 connections.
+//   - Without connect_timeout, a login to a server that has vanished occupies the pool for two minutes. The Store spaces
+//     such logins out, but a long outage can still fill a small pool. Set connect_timeout=2, and allow at least 10
+//     connections.
 //   - The Store cannot see the server's warnings. If an operator cancels a commit that is waiting for a synchronous
 //     standby, the grant counts, although a failover can lose it.
 //   - The pool's hooks and tracer get contexts without the caller's values. A panic in PrepareConn or BeforeAcquire

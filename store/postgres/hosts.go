@@ -152,6 +152,7 @@ func (p *pool) checkServers(cfg *pgxpool.Config, at *address, dialer *net.Dialer
 // new scan of the hosts.
 func (p *pool) Acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	if !p.own {
+		p.paceLogins(ctx)
 		return p.borrow(ctx)
 	}
 
