@@ -34,7 +34,7 @@ import (
 // of one fence for each row.
 //
 // On SQL Server and MySQL, a fence lets a blocked renewal go first, so parallel transactions do not cost the lock. That
-// holds if each commits within about 3 s of its fence, and within a tenth of the TTL.
+// holds if each commits within about 2 s of its fence, and within a tenth of the TTL.
 //
 // The lease's row decides the result, not the guard's context. So Fence can still succeed after the lock was reported
 // as lost, provided that no other holder has had it.

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -100,8 +101,9 @@ func TestOnlyAFailedConnectionAtBeginIsAnOutage(t *testing.T) {
 	for cause, status := range map[error]int{
 		driver.ErrBadConn:   503,
 		io.ErrUnexpectedEOF: 503,
-		sqlState("57P03"):   503, // the server is starting
-		sqlState("28P01"):   500, // the password is wrong
+		&net.DNSError{Name: "db", Err: "no such host"}: 503,
+		sqlState("57P03"): 503, // the server is starting
+		sqlState("28P01"): 500, // the password is wrong
 	} {
 		bubble(t, cause.Error(), func(t *testing.T, r *rig) {
 			err := failDoTx(t.Context(), t, "begin", func() error { return cause })

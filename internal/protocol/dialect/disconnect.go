@@ -29,6 +29,7 @@ func (d Rules) Disconnected(err error) bool {
 	return d.givenUp(err) ||
 		isAny(err, io.EOF, io.ErrUnexpectedEOF) ||
 		errors.As(err, new(*net.OpError)) ||
+		errors.As(err, new(*net.DNSError)) || // pgx resolves names itself, so no OpError wraps this
 		hasSQLState(err, postgresDisconnects...)
 }
 
