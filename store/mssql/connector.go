@@ -42,6 +42,8 @@ type connector struct {
 	dialLimit time.Duration
 	readLimit time.Duration
 
+	customDialer bool // dialer comes from the application
+
 	open   registry[*socket]  // all open sockets, for Close
 	logins registry[*sockets] // the running logins
 }
@@ -180,6 +182,7 @@ func connect(base *mssqldb.Connector) *connector {
 	// A custom dialer may have to set up a tunnel, so only the driver's "dial timeout" limits it.
 	if base.Dialer != nil {
 		own.dialer = base.Dialer
+		own.customDialer = true
 		own.dialLimit = loginLimit
 	}
 	return own

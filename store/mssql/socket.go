@@ -106,11 +106,17 @@ func (c *connection) Close() error {
 	return nil
 }
 
-// ended reports whether the server or a proxy has closed an idle connection. It is better to find out now, because a
-// statement that fails on that connection would have an unknown outcome.
+// ended reports whether the server or a proxy has closed an idle connection, or has gone silent. It is better to find out
+// now, because a statement that fails on that connection would have an unknown outcome.
 func (s *sockets) ended() bool {
 	used := s.used()
-	return used != nil && dial.Readable(used)
+	if used == nil {
+		return false
+	}
+
+	// Without the keepalives of the store's own dialer, a healthy server is silent too.
+	silent := !s.connector.customDialer && dial.Silent(used.Conn)
+	return silent || dial.Readable(used)
 }
 
 // used returns the socket that the session uses, which is the newest one that is still open. There can be others,

@@ -10,12 +10,8 @@ import (
 
 func control(string, string, syscall.RawConn) error { return nil }
 
-func setDeadAfter(conn *net.TCPConn, d time.Duration) {
-	// A system that cannot change the number of keepalives keeps its default.
-	_ = conn.SetKeepAliveConfig(net.KeepAliveConfig{
-		Enable:   true,
-		Idle:     keepAliveIdle,
-		Interval: keepAliveInterval,
-		Count:    int((d - keepAliveIdle) / keepAliveInterval),
-	})
-}
+// setDeadAfter does nothing, so the kernel gives up an idle connection after DeadAfter too. A connection that lived
+// longer would be used after a failover, because sinceLastHeard cannot tell that it is dead.
+func setDeadAfter(*net.TCPConn, time.Duration) {}
+
+func sinceLastHeard(*net.TCPConn) time.Duration { return 0 }
