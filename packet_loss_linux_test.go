@@ -2,11 +2,11 @@ package leasehold_test
 
 import (
 	"context"
-	"crypto/rand"
+	"errors"
 	"fmt"
-	"net/url"
+	"io"
 	"os"
-	"os/exec"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -23,197 +23,215 @@ import (
 	"github.com/aaravsoft/leasehold/mutex"
 )
 
-// TestPacketLoss checks that network outages leave no sessions behind. The kernel has to drop the packets, because a
-// proxy would respond to keepalives, and would tell the server about every connection that the client gives up.
+// recoveryLimit is how soon calls work again after an outage, according to docs/stores.md.
+const recoveryLimit = 10 * time.Second
+
+type lossyServer struct {
+	name        string
+	start       func(t *testing.T) (dsn string) // The server listens on all addresses of the private network.
+	endsSession time.Duration                   // how soon it ends a dead session
+	keepsIdle   bool                            // an idle connection has to survive an outage, because the server would not notice its end
+}
+
+var lossyServers = []lossyServer{
+	{name: "PostgreSQL", endsSession: 30 * time.Second, start: func(t *testing.T) string {
+		return pgtest.Start(t, "listen_addresses = '0.0.0.0'").DSN()
+	}},
+	{name: "PgBouncer", endsSession: 30 * time.Second, keepsIdle: true, start: func(t *testing.T) string {
+		const advised = "tcp_keepidle = 5\ntcp_keepintvl = 2\ntcp_user_timeout = 25000"
+		return pgtest.Start(t).Bouncer(t, advised, "listen_addr = 0.0.0.0", "max_client_conn = 500")
+	}},
+	{name: "MySQL", endsSession: time.Minute, keepsIdle: true, start: func(t *testing.T) string {
+		// The store's own limit of five minutes is too long to wait for, so package mysql has a test for its value.
+		server := mysqltest.Start(t, "--bind-address=0.0.0.0", "--wait-timeout=40")
+		return mysqltest.URL(server.Address(), server.Database(t))
+	}},
+}
+
+type networkFault struct {
+	name      string
+	cause     func(route) // It returns when the database can be reached again.
+	ttl       time.Duration
+	losesLock bool
+}
+
+var networkFaults = []networkFault{
+	{name: "outage", cause: route.outage, ttl: time.Minute},
+	{name: "failover", cause: route.failover, ttl: time.Minute},
+	{name: "pause", cause: route.pause, ttl: 30 * time.Second, losesLock: true},
+}
+
+type lossyRow struct {
+	server   lossyServer
+	fault    networkFault
+	activity string // idle, holding or busy
+}
+
+func lossyRows() (rows []lossyRow) {
+	for _, server := range lossyServers {
+		for _, fault := range networkFaults {
+			for _, activity := range []string{"idle", "holding", "busy"} {
+				rows = append(rows, lossyRow{server, fault, activity})
+			}
+		}
+	}
+	return rows
+}
+
+// These variables are set in the process of a row.
+const (
+	rowVar    = "LEASEHOLD_TEST_ROW"
+	rowDSNVar = "LEASEHOLD_TEST_ROW_DSN"
+)
+
+// TestPacketLoss runs each kind of process through each network fault, on each server. The kernel has to drop the packets,
+// because a proxy would respond to keepalives, and would tell the server about every connection that the client gives up.
+//
+// The test runs itself again in a private network, and there once more for each row, because a row pauses its process.
 func TestPacketLoss(t *testing.T) {
 	pace.Once(t)
-	if os.Getenv(outerNetworkVar) == "" {
+	if os.Getenv(outerNamespacesVar) == "" {
 		runInPrivateNetwork(t)
 		return
 	}
-	require.NotEqual(t, os.Getenv(outerNetworkVar), networkNamespace(t), "the machine's own network must not be changed")
-	configureNetwork(t, "ip", "link", "set", "lo", "up")
+	requirePrivateNamespaces(t)
 
-	t.Run("PostgreSQL", func(t *testing.T) {
-		t.Parallel()
-		server := pgtest.Start(t)
-		site := postgresSite(t, server, server.DSN())
-		site.checkSessionsEnd(30 * time.Second)
-	})
-	t.Run("PgBouncer", func(t *testing.T) {
-		t.Parallel()
-		server := pgtest.Start(t)
-		site := postgresSite(t, server, server.BouncerInMode(t, "session")) // A dead client would keep its session.
-		site.checkIdleSessionSurvives()
-	})
-	t.Run("MySQL", func(t *testing.T) {
-		t.Parallel()
-		// The store's own limit of five minutes is too long to wait for, so package mysql has a test for its value.
-		site := mysqlSite(t, mysqltest.Start(t, "--wait-timeout=20"))
-		site.checkSessionsEnd(time.Minute)
-	})
-	t.Run("MySQL,idle", func(t *testing.T) {
-		t.Parallel()
-		site := mysqlSite(t, mysqltest.Start(t))
-		site.checkIdleSessionSurvives()
-	})
-}
-
-// outerNetworkVar is set in the process that has a network of its own. It names the namespace of that process's parent.
-const outerNetworkVar = "LEASEHOLD_TEST_OUTER_NETWORK"
-
-func networkNamespace(t *testing.T) string {
-	name, err := os.Readlink("/proc/self/ns/net")
-	require.NoError(t, err)
-	return name
-}
-
-// runInPrivateNetwork runs the test again in a new network namespace, or skips it if that is not possible.
-func runInPrivateNetwork(t *testing.T) {
-	isolated := func(program string, args ...string) *exec.Cmd {
-		cmd := exec.CommandContext(t.Context(), program, args...)
-		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-		return cmd
-	}
-	for _, probe := range []*exec.Cmd{isolated("ip", "link", "set", "lo", "up"), isolated("nft", "add table ip probe")} {
-		if output, err := probe.CombinedOutput(); err != nil {
-			t.Skipf("it needs ip, nft and the privilege to create a network namespace: %v %s", err, output)
-		}
+	if number, err := strconv.Atoi(os.Getenv(rowVar)); err == nil {
+		lossyRows()[number].check(t, route{t, number}, os.Getenv(rowDSNVar))
+		return
 	}
 
-	self, err := os.Executable()
-	require.NoError(t, err)
-	cmd := isolated(self, "-test.run=^"+t.Name()+"$", "-test.v", "-test.parallel=4", "-test.timeout=5m")
-	cmd.Env = append(os.Environ(), outerNetworkVar+"="+networkNamespace(t))
-	output, err := cmd.CombinedOutput()
-	t.Logf("%s", output)
-	require.NoError(t, err)
-}
+	runProgram(t, "ip", "link", "set", "lo", "up")
+	dsns := map[string]string{}
+	for _, server := range lossyServers {
+		dsns[server.name] = server.start(t)
+	}
 
-func configureNetwork(t *testing.T, program string, args ...string) {
-	output, err := exec.CommandContext(t.Context(), program, args...).CombinedOutput()
-	require.NoError(t, err, "%s", output)
-}
+	for number, row := range lossyRows() {
+		t.Run(row.server.name+"/"+row.fault.name+"/"+row.activity, func(t *testing.T) {
+			t.Parallel()
+			process := rerun(t, rowVar+"="+strconv.Itoa(number), rowDSNVar+"="+dsns[row.server.name])
+			output, err := process.CombinedOutput()
+			assert.NoError(t, err, "%s", output)
 
-// lossySite is a private server whose network can fail.
-type lossySite struct {
-	t           *testing.T
-	dsn         string
-	ask         func(ctx context.Context, query string) (string, error)
-	sessionsSQL string // lists the IDs of the stores' sessions
-}
-
-func postgresSite(t *testing.T, server *pgtest.Server, dsn string) lossySite {
-	const sessions = "SELECT coalesce(string_agg(pid::text, ' '), '') FROM pg_stat_activity WHERE application_name = 'leasehold'"
-	return lossySite{t: t, dsn: dsn, ask: server.Ask, sessionsSQL: sessions}
-}
-
-func mysqlSite(t *testing.T, server *mysqltest.Server) lossySite {
-	database := server.Database(t)
-	sessions := "SELECT id FROM information_schema.processlist WHERE db = '" + database + "'"
-	return lossySite{t: t, dsn: mysqltest.URL(server.Address(), database), ask: server.Ask, sessionsSQL: sessions}
-}
-
-func (s lossySite) sessions(t require.TestingT) []string {
-	ids, err := s.ask(s.t.Context(), s.sessionsSQL)
-	require.NoError(t, err)
-	return strings.Fields(ids)
-}
-
-// open returns a client with a store of its own, which stands for a process.
-func (s lossySite) open(cfg leasehold.Config) *mutex.Client {
-	locks, err := leasehold.Open(s.t.Context(), s.dsn, cfg)
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() { _ = locks.Close(context.Background()) })
-	return locks
-}
-
-// dropPackets drops all packets to and from the server until restore is called.
-func (s lossySite) dropPackets() (restore func()) {
-	address, err := url.Parse(s.dsn)
-	require.NoError(s.t, err)
-	table := "table ip outage" + address.Port()
-	rules := fmt.Sprintf("type filter hook input priority 0; tcp dport %[1]s drop; tcp sport %[1]s drop;", address.Port())
-
-	configureNetwork(s.t, "nft", table+" { chain input { "+rules+" }; }")
-	return func() { configureNetwork(s.t, "nft", "delete "+table) }
-}
-
-// outages causes three outages, and calls recovered after each of them.
-func (s lossySite) outages(recovered func()) {
-	for range 3 {
-		restore := s.dropPackets()
-		time.Sleep(8 * time.Second) // A store gives up a connection after five seconds.
-		restore()
-		recovered()
+			// The process has exited, so any session that remains is dead.
+			noneLeft := func(c *assert.CollectT) { assert.Empty(c, route{t, number}.sockets(c, "src"), "dead sessions") }
+			require.EventuallyWithT(t, noneLeft, row.server.endsSession, time.Second)
+		})
 	}
 }
 
 func doNothing(context.Context) error { return nil }
 
-// checkSessionsEnd runs idle, holding, waiting and busy processes through the outages, and closes them. Any session that
-// remains is dead, and the server must end it within the limit.
-func (s lossySite) checkSessionsEnd(limit time.Duration) {
-	t := s.t
-	idle := s.open(leasehold.Config{})
-	holder := s.open(leasehold.Config{Mutex: mutex.Config{TTL: 5 * time.Minute, Renew: 2 * time.Second}})
-	waiter := s.open(leasehold.Config{})
-	busy := s.open(leasehold.Config{})
-	clients := []*mutex.Client{idle, holder, waiter, busy}
+// firstCalls prepare a client before the fault, and return the call that it makes afterward.
+var firstCalls = map[string]func(t *testing.T, locks *mutex.Client, name string) func() error{
+	"TryLock": func(t *testing.T, locks *mutex.Client, name string) func() error {
+		return func() error {
+			g, err := locks.TryLock(t.Context(), name)
+			if err != nil {
+				return err
+			}
+			return g.Unlock()
+		}
+	},
+	"Holder": func(t *testing.T, locks *mutex.Client, name string) func() error {
+		return func() error {
+			_, _, err := locks.Holder(t.Context(), name)
+			return err
+		}
+	},
+	"Health": func(t *testing.T, locks *mutex.Client, _ string) func() error {
+		return func() error { return locks.Health(t.Context()).Store }
+	},
+	"Unlock": func(t *testing.T, locks *mutex.Client, name string) func() error {
+		g, err := locks.Lock(t.Context(), name, mutex.WithTTL(time.Hour)) // No renewal is due during the test.
+		require.NoError(t, err)
+		return g.Unlock
+	},
+}
 
-	held, err := holder.Lock(t.Context(), "held")
-	require.NoError(t, err)
-	defer held.Unlock()
+// check is the process of a row. It has a client for each of the first calls, so that no call clears the way for another.
+func (row lossyRow) check(t *testing.T, r route, dsn string) {
+	dsn = strings.Replace(dsn, "127.0.0.1", r.register(), 1)
+	cfg := leasehold.Config{Mutex: mutex.Config{TTL: row.fault.ttl, Renew: 2 * time.Second}}
+	if row.activity == "idle" {
+		cfg = leasehold.Config{}
+	}
 
 	ctx, stop := context.WithCancel(t.Context())
 	var traffic sync.WaitGroup
 	defer traffic.Wait()
 	defer stop()
 
-	traffic.Go(func() { assert.Error(t, waiter.Do(ctx, "held", doNothing)) }) // On PostgreSQL, it has a listener.
-	for i := range 4 {
-		traffic.Go(func() {
-			for tick := time.Tick(50 * time.Millisecond); ctx.Err() == nil; <-tick {
-				_ = busy.Do(ctx, fmt.Sprint("busy/", i), doNothing, mutex.WithWait(time.Second)) // It fails in an outage.
-			}
-		})
-	}
+	calls := map[string]func() error{}
+	var held []*mutex.Guard
+	for method, prepare := range firstCalls {
+		name := fmt.Sprint(r.number, "/", method)
+		locks := open(t, dsn, cfg)
+		calls[method] = prepare(t, locks, name)
 
-	s.outages(func() {
-		for _, locks := range clients {
-			require.NoError(t, locks.Do(t.Context(), rand.Text(), doNothing, mutex.WithWait(time.Minute)))
+		switch row.activity {
+		case "holding":
+			g, err := locks.Lock(t.Context(), name+"/held")
+			require.NoError(t, err)
+			defer g.Unlock()
+			held = append(held, g)
+		case "busy":
+			traffic.Go(func() {
+				for tick := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-tick {
+					_ = locks.Do(ctx, name+"/busy", doNothing, mutex.WithWait(time.Second)) // It fails during the fault.
+				}
+			})
 		}
-	})
-	require.NotEmpty(t, s.sessions(t))
-	stop()
-	traffic.Wait()
-	require.NoError(t, held.Err())
-
-	// So soon after an outage, a release may still time out. The connections are closed in either case.
-	_ = held.Unlock()
-	for _, locks := range clients {
-		_ = locks.Close(t.Context())
+	}
+	if row.activity == "holding" {
+		waiter := open(t, dsn, cfg) // On PostgreSQL, it has a connection for notifications.
+		traffic.Go(func() { _ = waiter.Do(ctx, held[0].Name(), doNothing) })
 	}
 
-	noneLeft := func(t *assert.CollectT) { assert.Empty(t, s.sessions(t), "dead sessions") }
-	require.EventuallyWithT(t, noneLeft, limit, 200*time.Millisecond)
+	before := r.sockets(t, "dst")
+	require.NotEmpty(t, before)
+	row.fault.cause(r)
+	time.Sleep(recoveryLimit)
+
+	for method, call := range calls {
+		assert.NoError(t, call(), method)
+	}
+	for _, g := range held {
+		assert.Equal(t, row.fault.losesLock, awaitRenewal(g) != nil, "lost: %v", g.Err())
+	}
+
+	if row.server.keepsIdle && row.fault.name == "outage" && row.activity == "idle" {
+		reused := len(intersect(before, r.sockets(t, "dst")))
+		assert.GreaterOrEqual(t, reused, len(calls)-1, "only the client with a lock may have been sweeping when the outage began")
+
+		// During a request, the kernel must still give up before the call's own timeout, or a failover would be slow.
+		restore := r.dropPackets()
+		defer restore()
+		err := calls["TryLock"]()
+		kernelGaveUp := errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, io.ErrUnexpectedEOF) // pgx may read once more
+		assert.True(t, kernelGaveUp, err)
+	}
 }
 
-// checkIdleSessionSurvives checks that a process that sends nothing during the outages needs no new session.
-func (s lossySite) checkIdleSessionSurvives() {
-	idle := s.open(leasehold.Config{MaxConns: 1})
-	before := s.sessions(s.t)
-	require.NotEmpty(s.t, before)
+// awaitRenewal returns nil after the next renewal of a lock, or an error if the lock is lost first.
+func awaitRenewal(g *mutex.Guard) error {
+	before := g.Remaining()
+	for tick := time.Tick(100 * time.Millisecond); g.Err() == nil; <-tick {
+		now := g.Remaining()
+		if now > before {
+			return nil
+		}
+		before = now
+	}
+	return g.Err()
+}
 
-	s.outages(func() {
-		_, _, err := idle.Holder(s.t.Context(), "job") // A lock could start a sweep, which might run into the next outage.
-		require.NoError(s.t, err)
-	})
-	assert.Subset(s.t, before, s.sessions(s.t))
-
-	// During a request, the kernel must still give up before the call's own timeout, or a failover would be slow.
-	restore := s.dropPackets()
-	defer restore()
-	_, err := idle.TryLock(s.t.Context(), "job")
-	assert.ErrorIs(s.t, err, syscall.ETIMEDOUT)
+func intersect(a, b map[string]bool) (both []string) {
+	for element := range a {
+		if b[element] {
+			both = append(both, element)
+		}
+	}
+	return both
 }

@@ -19,14 +19,15 @@ import (
 const BouncerSessions = 4
 
 // Bouncer starts a PgBouncer in transaction mode in front of the server, and returns its connection string. It ends
-// with the test. If PgBouncer is not installed or cannot start, the test is skipped.
-func (s *Server) Bouncer(t testing.TB) string {
+// with the test. If PgBouncer is not installed or cannot start, the test is skipped. more has further lines for its
+// configuration.
+func (s *Server) Bouncer(t testing.TB, more ...string) string {
 	t.Helper()
-	return s.BouncerInMode(t, "transaction")
+	return s.BouncerInMode(t, "transaction", more...)
 }
 
 // BouncerInMode is like [Server.Bouncer], with the given pool_mode.
-func (s *Server) BouncerInMode(t testing.TB, mode string) string {
+func (s *Server) BouncerInMode(t testing.TB, mode string, more ...string) string {
 	t.Helper()
 	program, err := exec.LookPath("pgbouncer")
 	if err != nil {
@@ -47,7 +48,8 @@ unix_socket_dir =
 auth_type = any
 pool_mode = %s
 default_pool_size = %d
-`, s.port, port, mode, BouncerSessions), 0o644))
+%s
+`, s.port, port, mode, BouncerSessions, strings.Join(more, "\n")), 0o644))
 	cmd, err := command(program, config)
 	require.NoError(t, err)
 
