@@ -55,6 +55,8 @@ func (p *pool) engine() sqlpool.Engine {
 		Unknown:       isUnknownError,
 		TimedOut:      timedOut,
 		MayBeOneClaim: mayBeOneClaim,
+		Unusable:      insideTransaction,
+		NotApplied:    insideTransaction,
 		Harmless:      lostRace,
 		Ready:         resetIfNeeded,
 		RoundTrip:     roundTrip,

@@ -108,6 +108,8 @@ func TestRealServer(t *testing.T) {
 
 	t.Run("a borrowed session keeps its settings", r.testBorrowedSession)
 
+	t.Run("no success is reported from an open transaction", r.testOpenTransactions)
+
 	t.Run("job records are batched", r.testRecords)
 
 	t.Run("plans", r.testPlans)

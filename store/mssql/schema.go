@@ -94,7 +94,7 @@ func Grants(cfg Config, principal string) (string, error) {
 }
 
 const (
-	columnsSQL = settingsSQL + `SELECT c.name, y.name, c.max_length, c.scale, c.is_nullable,
+	columnsSQL = prologueSQL + `SELECT c.name, y.name, c.max_length, c.scale, c.is_nullable,
 	c.default_object_id, c.is_identity, c.is_computed, c.generated_always_type
 FROM sys.columns AS c
 JOIN sys.types AS y
@@ -103,7 +103,7 @@ WHERE c.object_id = OBJECT_ID(@p1)
 ORDER BY c.column_id;`
 
 	// keysSQL lists the columns of all unique indexes, as pairs of index and column.
-	keysSQL = settingsSQL + `SELECT i.index_id, c.name
+	keysSQL = prologueSQL + `SELECT i.index_id, c.name
 FROM sys.indexes AS i
 JOIN sys.index_columns AS k
 	ON k.object_id = i.object_id
@@ -117,14 +117,14 @@ WHERE i.object_id = OBJECT_ID(@p1)
 	AND i.is_disabled = 0
 	AND k.is_included_column = 0;`
 
-	triggersSQL = settingsSQL + `SELECT name
+	triggersSQL = prologueSQL + `SELECT name
 FROM sys.triggers
 WHERE parent_id = OBJECT_ID(@p1)
 	AND is_instead_of_trigger = 1
 	AND is_disabled = 0
 ORDER BY name;`
 
-	databaseSQL = settingsSQL + `DECLARE @any NVARCHAR(1) = @p1;
+	databaseSQL = prologueSQL + `DECLARE @any NVARCHAR(1) = @p1;
 SELECT compatibility_level,
 	delayed_durability_desc,
 	collation_name,
@@ -172,10 +172,11 @@ func (s *Store) create(ctx context.Context) error {
 	return s.run(ctx, "create the table", s.table.script())
 }
 
-// run executes a script. It adds a dummy parameter, because the driver sends a batch without parameters in a way that
-// can block the connection forever after an error.
+// run executes a script outside any transaction. The script does not check that itself, because users run it in the
+// transactions of their migrations. run also adds a dummy parameter, because the driver sends a batch without
+// parameters in a way that can block the connection forever after an error.
 func (s *Store) run(ctx context.Context, op, script string) error {
-	query := sqlpool.Call{Op: op, Cancel: true, SQL: script + "SELECT @p1;", Args: []any{1}}
+	query := sqlpool.Call{Op: op, Cancel: true, SQL: outsideSQL + script + "SELECT @p1;", Args: []any{1}}
 	return s.pool.Query(ctx, query, keepRows, ignoreRow)
 }
 

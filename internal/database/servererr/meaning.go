@@ -68,6 +68,9 @@ func Refused(transient, remedy string) Meaning {
 	return Meaning{Kind: Refusal, Transient: transient, Remedy: remedy}
 }
 
+// MayBeOutage reports whether the error can come from a server that is only down for now, even if the client is new.
+func (m Meaning) MayBeOutage() bool { return m.Kind == Outage || m.Kind == Either }
+
 // Failure is a call that has failed.
 type Failure struct {
 	Op          string

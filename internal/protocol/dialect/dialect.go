@@ -24,6 +24,10 @@ type Rules struct {
 	// may be nil.
 	Disconnect func(error) bool
 
+	// Outage reports whether the store's table of errors takes a refused login for an outage, such as a failover or a
+	// full server. It may be nil.
+	Outage func(error) bool
+
 	// Admit is the first step on the connection of a transaction, unless it is nil. It may delay or refuse the transaction,
 	// and leaves the session unchanged.
 	Admit func(ctx context.Context, conn *sql.Conn) error

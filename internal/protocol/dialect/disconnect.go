@@ -10,8 +10,8 @@ import (
 	"slices"
 )
 
-// ErrDisconnected marks the error of a transaction that could not begin because its connection has failed. It has no
-// class, because mutex.IsLockError is false for the errors of the application's own pool.
+// ErrDisconnected marks the error of a transaction that could not begin because its connection has failed or was
+// refused. It has no class, because mutex.IsLockError is false for the errors of the application's own pool.
 var ErrDisconnected = errors.New("no working connection to the database")
 
 // postgresDisconnects are the SQLSTATEs of connection exceptions, and those of a server that is shutting down, has crashed,
@@ -31,6 +31,12 @@ func (d Rules) Disconnected(err error) bool {
 		errors.As(err, new(*net.OpError)) ||
 		errors.As(err, new(*net.DNSError)) || // pgx resolves names itself, so no OpError wraps this
 		hasSQLState(err, postgresDisconnects...)
+}
+
+// CannotConnect reports whether a transaction has failed to begin because of an outage.
+func (d Rules) CannotConnect(begin error) bool {
+	refused := d.Outage != nil && d.Outage(begin)
+	return refused || d.Disconnected(begin)
 }
 
 // Interrupted reports whether canceling the context of a transaction can cause err. Drivers do not always return the

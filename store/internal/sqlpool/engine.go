@@ -36,6 +36,7 @@ type Engine struct {
 	// The remaining functions may be nil.
 
 	// Unusable reports whether an error means that this connection must be closed, although the others are fine.
+	// If NotApplied is true for the error too, the statement is retried on another connection.
 	Unusable func(error) bool
 
 	// Harmless reports whether a failed statement has left its session in a clean state, so that no reset is needed.
@@ -76,6 +77,14 @@ type Engine struct {
 	// WaitsForToken reports whether a login is waiting for an access token. A person may be typing a password for it,
 	// and a second login would prompt them again.
 	WaitsForToken func() bool
+}
+
+// refusesSession reports whether a statement has changed nothing, and may work on another session.
+func (e *Engine) refusesSession(err error) bool {
+	if err == nil || e.Unusable == nil || e.NotApplied == nil {
+		return false
+	}
+	return e.Unusable(err) && e.NotApplied(err)
 }
 
 // outcome says what to do with a session after a call.
