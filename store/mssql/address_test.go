@@ -108,7 +108,7 @@ var addresses = []struct{ text, to, says string }{
 	{"sqlserver://db?database=a&Database=b", "", "repeats"},
 	{"server=db;databaseName=orders", "", `"databasename"`},
 	{"server=db;AttachDbFilename=orders.mdf", "", `"attachdbfilename"`},
-	{"\ufeffdatabase=orders;server=db", "", `spell it "database"`},
+	{"\ufeffdatabase=orders;server=db", "", "byte order mark"},
 	{`server=db;app name=5";database=orders`, "", "separate parameters with ;"},
 	{"server=db database=orders password=S3cret", "", "separate parameters with ;"},
 	{"odbc:server=db;Initial Catalog=orders", "", `"initial catalog"`},

@@ -33,6 +33,8 @@ var addresses = []struct{ text, to, says string }{
 	{"postgres://db/orders?options=-c statement_timeout=5s&app.user=a@b&TimeZone=UTC", "me@db:5432/orders", ""},
 	{"postgres://db/orders?search_path=leasehold", "me@db:5432/orders", ""},
 	{"postgres://db/orders\n", "me@db:5432/orders", ""},
+	{"\ufeffhost=db dbname=orders", "", "byte order mark"},
+	{"\ufefftimezone=utc host=db", "", "byte order mark"},
 	{"\ufeff postgres://db/orders\r\n", "me@db:5432/orders", ""},
 	{"host=db port=5433 dbname=orders user=app password='S3cret host=x'", "app@db:5433/orders", ""},
 	{"host = db\ndbname = 'my orders'\nsslmode = require\n", "me@db:5432/my orders encrypted", ""},
