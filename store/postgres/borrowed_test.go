@@ -3,9 +3,11 @@ package postgres_test
 import (
 	"context"
 	"errors"
+	"math"
 	"net"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -144,4 +146,40 @@ func TestHangingLoginsLeaveASlotInTheApplicationsPool(t *testing.T) {
 		}
 		require.ErrorIs(t, renew(5*time.Second), reached)
 	})
+}
+
+func TestOpenTransactionInTheApplicationsPool(t *testing.T) {
+	t.Parallel()
+	ctx, dsn := t.Context(), pgtest.Shared(t)
+	table := newTable(t, dsn)
+	cfg, err := pgxpool.ParseConfig(dsn)
+	require.NoError(t, err)
+	var spoiled atomic.Int64 // how many more connections arrive with an open transaction
+	cfg.PrepareConn = func(ctx context.Context, conn *pgx.Conn) (_ bool, err error) {
+		left := spoiled.Add(-1)
+		if left >= 0 {
+			_, err = conn.Exec(ctx, "BEGIN")
+		}
+		return true, err
+	}
+	pool, err := pgxpool.NewWithConfig(ctx, cfg)
+	require.NoError(t, err)
+	defer pool.Close()
+	s, err := postgres.New(pool, table)
+	require.NoError(t, err)
+	defer s.Close()
+	require.NoError(t, s.EnsureSchema(ctx))
+
+	spoiled.Store(math.MaxInt64)
+	_, acquireErr := s.Acquire(ctx, claim("job", time.Hour))
+	for _, err := range []error{acquireErr, s.Grant(ctx, "postgres")} {
+		require.ErrorIs(t, err, store.ErrMisconfigured)
+		require.ErrorContains(t, err, "arrive with an open transaction")
+	}
+
+	spoiled.Store(1)
+	_, err = s.Acquire(ctx, claim("job", time.Hour))
+	require.NoError(t, err)
+	_, err = open(t, dsn, table).Acquire(ctx, claim("job", time.Hour))
+	assert.ErrorIs(t, err, store.ErrHeld)
 }

@@ -118,6 +118,9 @@ var (
 		"the server refuses changes: for a standby, name all nodes, postgres://USER@A,B,C/DATABASE; "+
 			"for a primary, check default_transaction_read_only; "+
 			"a program that only reads may add target_session_attrs=prefer-standby")
+	openTransaction = servererr.Wrong("the pool's connections arrive with an open transaction, " +
+		"in which a lock would never be committed: end it in the hook that begins it, such as AfterConnect or PrepareConn, " +
+		"or give the store its own connections with Open")
 	notOurTable = servererr.Wrong("the table {table} is not as the script of Schema creates it, " +
 		"or has constraints or triggers of its own, or the server is older than PostgreSQL 13: run EnsureSchema; " +
 		"if it reports nothing, please report this error")
