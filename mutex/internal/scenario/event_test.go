@@ -3,6 +3,7 @@ package scenario_test
 import (
 	"bytes"
 	"context"
+	"io"
 	"log/slog"
 	"sync"
 	"testing"
@@ -94,6 +95,21 @@ func TestEvents(t *testing.T) {
 		require.NoError(t, c.Close(t.Context()))
 		require.NoError(t, other.Close(t.Context()))
 		require.Empty(t, out.String())
+	})
+
+	bubble(t, "a release that fails is not logged as released", func(t *testing.T) {
+		r := newRig(t)
+		cfg, out := capture(three(), slog.LevelDebug)
+		c := r.client(cfg)
+		g := mustLock(t, c, "job")
+		r.outage(io.EOF)
+		require.ErrorIs(t, g.Unlock(), ErrUnavailable)
+		r.faults.Clear()
+		require.NoError(t, mustLock(t, c, "other").Unlock())
+		_ = c.Close(t.Context()) // It writes the rest of the log.
+
+		assert.Contains(t, out.String(), `level=WARN msg="leasehold: the release was not confirmed" name=job`)
+		assert.Contains(t, out.String(), `level=DEBUG msg="leasehold: released" name=other`)
 	})
 
 	bubble(t, "contention logs no warning", func(t *testing.T) {
