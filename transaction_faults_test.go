@@ -3,6 +3,7 @@ package leasehold_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -11,14 +12,18 @@ import (
 	"testing"
 	"time"
 
+	mysqldb "github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	_ "github.com/jackc/pgx/v5/stdlib"
+	mssqldb "github.com/microsoft/go-mssqldb"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/aaravsoft/leasehold"
+	"github.com/aaravsoft/leasehold/internal/testkit/emptydb"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
 	"github.com/aaravsoft/leasehold/internal/testkit/mysqltest"
@@ -82,6 +87,11 @@ func appendEvent(ctx context.Context, tx *sql.Tx) error {
 	return err
 }
 
+func statusOf(t *testing.T, err error) int {
+	request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
+	return mutexhttp.Status(httptest.NewRecorder(), request, err)
+}
+
 func TestDatabaseThatIsDownAtBeginGives503(t *testing.T) {
 	t.Parallel()
 	pace.Once(t)
@@ -93,16 +103,77 @@ func TestDatabaseThatIsDownAtBeginGives503(t *testing.T) {
 			require.NoError(t, s.locks.DoTx(t.Context(), db, "job", appendEvent))
 
 			network.Refuse()
-			request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
 			for range 3 { // first on the idle connection, and then on new ones
 				err := s.locks.DoTx(t.Context(), db, "job", appendEvent)
-				assert.Equal(t, http.StatusServiceUnavailable, mutexhttp.Status(httptest.NewRecorder(), request, err), err)
+				assert.Equal(t, http.StatusServiceUnavailable, statusOf(t, err), err)
 			}
 
 			network.Accept()
 			require.NoError(t, s.locks.DoTx(t.Context(), db, "job", appendEvent))
 			assert.Equal(t, 2, s.events(t))
 		})
+	}
+}
+
+func TestRefusedLoginAtBeginGives503OnlyInAnOutage(t *testing.T) {
+	t.Parallel()
+	const outage, mistake = http.StatusServiceUnavailable, http.StatusInternalServerError
+	onSQLServer := func(numbers ...int32) error {
+		var response mssqldb.Error
+		for _, n := range numbers {
+			response.Number = n
+			response.All = append(response.All, mssqldb.Error{Number: n})
+		}
+		return response
+	}
+
+	// These errors are injected. The next test has a real server that is full.
+	for driver, refusals := range map[string]map[int][]error{
+		"sqlserver": {
+			outage:  {onSQLServer(983, 4060, 18456), onSQLServer(976), onSQLServer(40613), errors.New("TLS Handshake failed: EOF")},
+			mistake: {onSQLServer(18456), onSQLServer(40615)},
+		},
+		"mysql": {
+			outage:  {&mysqldb.MySQLError{Number: 1040}, &mysqldb.MySQLError{Number: 1047}, &mysqldb.MySQLError{Number: 1053}},
+			mistake: {&mysqldb.MySQLError{Number: 1045}, &mysqldb.MySQLError{Number: 1568}},
+		},
+		"pgx": {
+			outage:  {&pgconn.PgError{Code: "53300"}, &pgconn.PgError{Code: "55000"}, &pgconn.PgError{Code: "57P03"}},
+			mistake: {&pgconn.PgError{Code: "28P01"}, &pgconn.PgError{Code: "25P02"}},
+		},
+	} {
+		t.Run(driver, func(t *testing.T) {
+			if driver != "sqlserver" {
+				pace.Once(t)
+			}
+			s := startService(t, driver)
+			db := emptydb.Open(t)
+			refusals[mistake] = append(refusals[mistake], errors.New("the isolation level is not supported"))
+			for want, errs := range refusals {
+				for _, refusal := range errs {
+					db.OnBegin = func() error { return refusal }
+					err := s.locks.DoTx(t.Context(), db.DB, "job", appendEvent)
+					assert.Equal(t, want, statusOf(t, err), "%#v", refusal)
+				}
+			}
+		})
+	}
+}
+
+func TestLoginThatPostgreSQLRefusesAtBegin(t *testing.T) {
+	t.Parallel()
+	pace.Once(t)
+	s := startService(t, "pgx")
+	_, err := s.db.ExecContext(t.Context(), "CREATE ROLE crowded LOGIN CONNECTION LIMIT 0")
+	require.NoError(t, err)
+
+	for parameter, want := range map[string]int{
+		"user=crowded":                 http.StatusServiceUnavailable,
+		"target_session_attrs=standby": http.StatusServiceUnavailable, // no node has the wanted role
+		"user=misspelled":              http.StatusInternalServerError,
+	} {
+		err := s.locks.DoTx(t.Context(), s.connect(t, s.dsn+"&"+parameter), "job", appendEvent)
+		assert.Equal(t, want, statusOf(t, err), err)
 	}
 }
 

@@ -2,7 +2,6 @@ package guard
 
 import (
 	"context"
-	"reflect"
 	"sync"
 )
 
@@ -21,7 +20,7 @@ type composite struct {
 	cancels  []context.CancelCauseFunc // for the contexts of all parts
 	lost     *LostError                // the first loss of a part
 	failed   bool                      // Fail was called
-	fencedTx any                       // the last transaction in which a fence covered all rows
+	fencedTx txID                      // the last transaction in which a fence covered all rows
 	fencedBy *Control                  // the part whose Fence method did that
 }
 
@@ -124,7 +123,7 @@ func (all *composite) fail(err error) {
 // grantsToFence returns the grants whose rows a fence in tx has to check. For a write lock they include every reader
 // slot. A reader holds only the row of its slot, so the row of the lock's name would not show that a reader has had the
 // lock.
-func (g *Guard) grantsToFence(tx any) []*Control {
+func (g *Guard) grantsToFence(tx txID) []*Control {
 	if g.composite == nil || g.composite.fencedByOther(tx, g.control) {
 		return []*Control{g.control}
 	}
@@ -133,17 +132,14 @@ func (g *Guard) grantsToFence(tx any) []*Control {
 
 // fencedByOther reports whether a part other than c has just fenced all rows in tx. A program may call Fence on each guard
 // of a LockAll. Without this check, that would take a million statements for a thousand names.
-func (all *composite) fencedByOther(tx any, c *Control) bool {
+func (all *composite) fencedByOther(tx txID, c *Control) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if all.fencedBy == c {
-		return false
-	}
-	return reflect.ValueOf(tx).Comparable() && all.fencedTx == tx // == panics for a type that is not comparable
+	return all.fencedTx == tx && all.fencedBy != c
 }
 
 // noteFenced records that the part c has fenced all rows in tx.
-func (all *composite) noteFenced(tx any, c *Control) {
+func (all *composite) noteFenced(tx txID, c *Control) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.fencedTx = tx

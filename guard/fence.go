@@ -29,20 +29,21 @@ import (
 // permissions on the lock table.
 //
 // Call Fence last, and commit immediately. Fence locks the lease's row, so other processes wait for the name until tx
-// ends, and the renewals of this lock may have to wait too. If you have several guards, call Fence in the order of
-// their names, to avoid deadlocks. For a LockAll or a writer, a single call covers all rows, and takes the round trips
-// of one fence for each row.
+// ends, and the renewals and the Unlock of this lock may have to wait too. If you have several guards, call Fence in the order of
+// their names, to avoid deadlocks. For a LockAll or a writer, a single call covers all rows that have not been
+// unlocked, and takes the round trips of one fence for each row.
 //
 // On SQL Server and MySQL, a fence lets a blocked renewal go first, so parallel transactions do not cost the lock. That
 // holds if each commits within about 2 s of its fence, and within a tenth of the TTL.
 //
 // The lease's row decides the result, not the guard's context. So Fence can still succeed after the lock was reported
-// as lost, provided that no other holder has had it.
+// as lost, provided that no other holder has had it. Likewise, the Fence of a guard from [Guard.Join] succeeds after that
+// guard's own Unlock, as long as the outer lock is held.
 //
 // The error matches
 //   - [store.ErrLost] if another holder may have had the lock;
-//   - [store.ErrInvalid] if the guard was unlocked, or if tx has ended, is on another database or uses another copy of
-//     SQLite;
+//   - [store.ErrInvalid] if the guard was unlocked, or if tx has ended, is nested in another transaction on SQL Server,
+//     is on another database or uses another copy of SQLite;
 //   - [store.ErrMisconfigured] if the store does not support fences. All stores of this module do.
 func (g *Guard) Fence(ctx context.Context, tx any) error {
 	if err := g.fence(ctx, tx); err != nil {
@@ -60,12 +61,13 @@ func (g *Guard) fence(ctx context.Context, tx any) error {
 	// List the grants before checking Unlocked, so that a concurrent Unlock cannot make the fence skip a row. The list
 	// leaves out a write lock's reader slots once they are unlocked. But the writer unlocks its name before its slots,
 	// so in that case the check returns an error.
-	grants := g.grantsToFence(tx)
+	id := identify(tx)
+	grants := g.grantsToFence(id)
 	if g.control.State().Unlocked {
 		return fmt.Errorf("%w guard: %w %s", store.ErrInvalid, ErrUnlocked, link.UnlockedAdvice)
 	}
 
-	leave := queueToFence(ctx, grants, tx)
+	leave := queueToFence(ctx, grants, id)
 	defer leave()
 
 	for _, c := range grants {
@@ -76,12 +78,12 @@ func (g *Guard) fence(ctx context.Context, tx any) error {
 			}
 			return err
 		}
-		c.fenceQueue().advance(tx)
-		grants[0].fenceQueue().advance(tx) // the other fences wait there, however many rows this one has
+		c.fenceQueue().advance(id)
+		grants[0].fenceQueue().advance(id) // the other fences wait there, however many rows this one has
 	}
 
 	if len(grants) > 1 {
-		g.composite.noteFenced(tx, g.control) // the lock's other guards need not fence all rows again in tx
+		g.composite.noteFenced(id, g.control) // the lock's other guards need not fence all rows again in tx
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package guard
 import (
 	"context"
 	"errors"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -20,15 +19,14 @@ import (
 // them are ahead of a renewal.
 //
 // The server cannot see these waits, so it could not resolve a deadlock that includes one. Two rules prevent that. A
-// transaction that has already locked the row never waits, and all waits end if no fence has finished for maxFenceStall.
+// transaction that has already locked the row never waits, and a wait ends if no fence has finished for maxFenceStall.
 // Ending a wait early is safe, because only the row decides whether a fence succeeds.
 type fenceQueue struct {
 	turns chan struct{} // has an element for each exclusive fence in flight
 
 	mu      sync.Mutex
-	passed  []any         // the latest transactions that have locked the row
-	stalled chan struct{} // closed by timer
-	timer   *time.Timer
+	passed  []txID                   // the latest transactions that have locked the row
+	waiting map[*time.Timer]struct{} // each timer ends the wait of one fence
 }
 
 const (
@@ -44,7 +42,7 @@ const (
 
 // queueToFence waits until tx may lock the rows of the grants, or until ctx is done. The caller must call leave when its
 // fence has returned.
-func queueToFence(ctx context.Context, grants []*Control, tx any) (leave func()) {
+func queueToFence(ctx context.Context, grants []*Control, tx txID) (leave func()) {
 	leave = func() {}
 
 	// All fences of a composite lock begin with the same row, so only that row needs a queue.
@@ -54,12 +52,15 @@ func queueToFence(ctx context.Context, grants []*Control, tx any) (leave func())
 		return leave
 	}
 
-	stalled := q.nextStall()
+	stalled, stop := q.watchForStall()
+	defer stop()
+
 	if first.shared.Dialect().FenceIsExclusive() {
 		select {
 		case q.turns <- struct{}{}:
 			leave = func() { <-q.turns }
 		case <-stalled:
+			return leave
 		case <-ctx.Done():
 		}
 	}
@@ -84,15 +85,9 @@ func (c *Control) fenceQueue() *fenceQueue {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.fences != nil {
-		return c.fences
+	if c.fences == nil {
+		c.fences = &fenceQueue{turns: make(chan struct{}, fenceTurns), waiting: map[*time.Timer]struct{}{}}
 	}
-
-	turns := fenceTurns
-	if c.composite.Load() != nil {
-		turns = 1 // such a fence keeps its first row locked for many round trips, so a second one would only wait
-	}
-	c.fences = &fenceQueue{turns: make(chan struct{}, turns)}
 	return c.fences
 }
 
@@ -103,43 +98,34 @@ func (c *Control) renewalIsBlocked() bool {
 	return failed && failure.Busy && s.NeedsRenewal()
 }
 
-// nextStall returns a channel that is closed when the queue has not advanced for maxFenceStall.
-func (q *fenceQueue) nextStall() <-chan struct{} {
+// watchForStall returns a channel that receives when the queue has not advanced for maxFenceStall.
+func (q *fenceQueue) watchForStall() (stalled <-chan time.Time, stop func()) {
+	timer := time.NewTimer(maxFenceStall)
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.stalled == nil {
-		q.stalled = make(chan struct{})
-		q.timer = time.AfterFunc(maxFenceStall, q.stall)
+	q.waiting[timer] = struct{}{}
+
+	return timer.C, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		delete(q.waiting, timer)
 	}
-	return q.stalled
 }
 
-// stall ends all current waits.
-func (q *fenceQueue) stall() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	close(q.stalled)
-	q.stalled = nil
-	q.timer = nil
-}
-
-// advance records that tx has locked the row, and postpones the next stall. The receiver may be nil.
-func (q *fenceQueue) advance(tx any) {
+// advance records that tx has locked the row, and lets the other fences wait longer. The receiver may be nil.
+func (q *fenceQueue) advance(tx txID) {
 	if q == nil {
 		return
 	}
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.timer != nil {
-		pending := q.timer.Stop()
-		if pending {
-			q.timer.Reset(maxFenceStall)
-		}
+	for timer := range q.waiting {
+		timer.Reset(maxFenceStall)
 	}
 
-	// Comparing two values of a type that is not comparable would panic.
-	if reflect.ValueOf(tx).Comparable() && !slices.Contains(q.passed, tx) {
+	if !slices.Contains(q.passed, tx) {
 		q.passed = append(q.passed, tx)
 	}
 	if len(q.passed) > maxPassed {
@@ -147,7 +133,7 @@ func (q *fenceQueue) advance(tx any) {
 	}
 }
 
-func (q *fenceQueue) hasPassed(tx any) bool {
+func (q *fenceQueue) hasPassed(tx txID) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return slices.Contains(q.passed, tx)

@@ -17,8 +17,8 @@ import (
 )
 
 // newQueuedGuard returns a guard for a store whose fences block its renewals.
-func newQueuedGuard(t *testing.T, exclusive bool, fence func(tx any)) (*Guard, *Control) {
-	g, c := New(t.Context(), Grant{Sent: Now(), TTL: time.Hour, Fence: func(_ context.Context, tx any) error {
+func newQueuedGuard(ctx context.Context, exclusive bool, fence func(tx any)) (*Guard, *Control) {
+	g, c := New(ctx, Grant{Sent: Now(), TTL: time.Hour, Fence: func(_ context.Context, tx any) error {
 		fence(tx)
 		return nil
 	}})
@@ -38,7 +38,7 @@ func timeFence(ctx context.Context, t *testing.T, g *Guard, tx any) time.Duratio
 func TestFenceWaitsOnlyForABlockedRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		g, c := newQueuedGuard(t, false, func(any) {})
+		g, c := newQueuedGuard(t.Context(), false, func(any) {})
 
 		c.Report(Timestamp{}, &store.UnavailableError{Op: "renew"})
 		assert.Zero(t, timeFence(ctx, t, g, "first"), "waiting does not help in an outage")
@@ -70,7 +70,7 @@ func TestFenceQueueCannotDeadlock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				committed := make(chan struct{})
-				g, _ := newQueuedGuard(t, test.exclusive, func(tx any) {
+				g, _ := newQueuedGuard(t.Context(), test.exclusive, func(tx any) {
 					if _, isWorker := tx.(int); isWorker {
 						<-committed
 					}
@@ -94,8 +94,8 @@ func TestFenceQueueCannotDeadlock(t *testing.T) {
 func TestFenceQueueRemembersOnlyTheLatestTransactions(t *testing.T) {
 	var q fenceQueue
 	for tx := range 2 * maxPassed {
-		q.advance(tx)
+		q.advance(identify(tx))
 	}
 	assert.Len(t, q.passed, maxPassed)
-	assert.True(t, q.hasPassed(maxPassed))
+	assert.True(t, q.hasPassed(identify(maxPassed)))
 }

@@ -42,7 +42,8 @@ var termBackoff = backoff.Restarts
 //
 // Run keeps waiting through a database outage. If the client has worked before, Run also waits while the table or a
 // permission is missing, as happens during a restore. It returns nil once ctx has been canceled and the process has
-// stepped down. Otherwise, the error matches [mutex.ErrClosed], [mutex.ErrInvalid] or [mutex.ErrMisconfigured].
+// stepped down. Otherwise, the error matches [mutex.ErrClosed], [mutex.ErrInvalid] or [mutex.ErrMisconfigured]. With
+// [mutex.WithParent] or [mutex.WithJoin], it can also match context.Canceled or [mutex.ErrLost].
 func Run(ctx context.Context, locks *mutex.Client, name string, lead func(context.Context) error, opts ...mutex.Option) error {
 	if ctx == nil || locks == nil || lead == nil {
 		return fmt.Errorf("leader: %w call of Run: the context, the client or the function is nil", mutex.ErrInvalid)

@@ -110,7 +110,9 @@ func testIdleLimit(t *testing.T, storeDSN, appDSN string) {
 	}{
 		{20 * time.Second, "SELECT 1", "30s"},
 		{24 * time.Hour, "SELECT 1", "1d"},
-		{time.Minute, "SET LOCAL idle_in_transaction_session_timeout = '7min'", "7min"},
+		{time.Hour, "SET LOCAL idle_in_transaction_session_timeout = '7min'", "7min"},
+		{time.Minute, "SET LOCAL idle_in_transaction_session_timeout = 59999", "59999ms"},
+		{time.Minute, "SET LOCAL idle_in_transaction_session_timeout = '1d'", "1min"},
 	} {
 		err := locks.DoTx(ctx, db, "job", func(ctx context.Context, tx *sql.Tx) error {
 			_, err := tx.ExecContext(ctx, test.work)

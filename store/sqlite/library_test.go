@@ -76,3 +76,15 @@ func TestOwnDriverIsAcceptedBehindWrappers(t *testing.T) {
 
 	require.NoError(t, g.DoTx(db, func(ctx context.Context, tx *sql.Tx) error { return g.Fence(ctx, opaqueTx{tx}) }))
 }
+
+// A change of the expected library during the work shows whether the fence checks it again.
+func TestDoTxChecksTheLibraryOnce(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, newPath(t), systemClock())
+
+	err := newClient(t, s).DoTx(t.Context(), application(t, s.path), "job", func(context.Context, *sql.Tx) error {
+		s.library = []string{"another build"}
+		return nil
+	})
+	require.NoError(t, err)
+}
