@@ -159,7 +159,7 @@ func (s *Store) Grant(ctx context.Context, principal string) error {
 
 	err = s.run(ctx, "grant", settingsSQL+script)
 	refusal, ok := errors.AsType[mssqldb.Error](err)
-	if !ok {
+	if !ok || insideTransaction(err) {
 		return err
 	}
 	if isUnknownError(err) || meaningOf(err).Kind == servererr.Configuration {
