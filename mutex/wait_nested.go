@@ -6,6 +6,7 @@ import (
 	"reflect"
 
 	"github.com/aaravsoft/leasehold/guard"
+	"github.com/aaravsoft/leasehold/internal/client/link"
 )
 
 // This file detects callers that would wait for a lock that they hold themselves (the respect-the-caller rule in
@@ -155,7 +156,7 @@ func (l *waitList) refuseNested() {
 
 	n.index(l.set)
 	nested := n.carried[held.Lease.Owner]
-	holderWaits := nested != nil && nested.guard.Remaining() > 0
+	holderWaits := nested != nil && link.Of(nested.guard).HoldsRow()
 	if !holderWaits {
 		return
 	}

@@ -46,6 +46,10 @@ type Guard interface {
 	// Unlocked reports whether the guard that owns the lock has been unlocked.
 	Unlocked() bool
 
+	// HoldsRow reports whether the guard's own grant is neither lost nor unlocked. Unlike the guard's Remaining, it ignores
+	// the other parts of a composite lock, because this row still blocks a caller when another part is lost.
+	HoldsRow() bool
+
 	// CheckDetachable returns an error of class ErrInvalid if the guard cannot give its lock to a handle.
 	CheckDetachable() error
 
