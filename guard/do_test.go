@@ -67,6 +67,7 @@ func TestOnlyTheCallerCanCancel(t *testing.T) {
 		})
 		require.ErrorIs(t, err, store.ErrLost)
 		assert.NotErrorIs(t, err, context.Canceled)
+		assert.ErrorContains(t, err, "lost: it was unlocked too early")
 	})
 }
 

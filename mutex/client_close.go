@@ -21,6 +21,9 @@ import (
 // still renewed, for at most [Config].Drain, so that the work can stop under their protection. Close never deletes the
 // row of work that is still running. Unlock still works after Close has returned, but gives up after 100 ms.
 //
+// A guard that is never unlocked is lost only after Drain and the rest of its trust window, which is almost a minute by
+// default. So unlock a lock that the program holds for its lifetime, or give ctx a deadline.
+//
 // Close returns nil only if nothing is left behind. Otherwise the error lists each lock that was still held when ctx
 // was done or was lost before its Unlock, and each release that the database has not confirmed. The rows of these locks
 // expire by themselves. The error also says how many job outcomes could not be recorded.

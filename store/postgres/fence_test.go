@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"strings"
 	"testing"
 	"time"
 
@@ -144,6 +145,7 @@ func TestFenceRejectsUnusableTransactions(t *testing.T) {
 			"25P02": store.ErrInvalid, // an earlier statement has failed
 			"55P03": store.ErrUnavailable,
 			"42501": store.ErrMisconfigured,
+			"42P02": store.ErrMisconfigured, // no such parameter
 		} {
 			other := sql.OpenDB(driver)
 			defer other.Close()
@@ -153,6 +155,7 @@ func TestFenceRejectsUnusableTransactions(t *testing.T) {
 			err = s.Fence(t.Context(), tx, store.Lease{Name: "job", Owner: "me/1"})
 			require.ErrorIs(t, err, want)
 			require.NotContains(t, err.Error(), "not one of PostgreSQL")
+			require.Equal(t, driver == "42P02", strings.Contains(err.Error(), "pass parameters on: with bun"), err)
 		}
 	})
 
