@@ -86,4 +86,6 @@ const runExample = `  # One deployment at a time, across all machines.
   leasehold run deploy --wait 5m --metadata "by $USER" -- ./deploy.sh
 
   # In each machine's crontab. One machine runs the job, and the rest skip it.
+  # Cron does not inherit your variables, so the crontab names the database.
+  LEASEHOLD_STORE=postgres://app@db.example.com/app
   0 3 * * *  leasehold run report --min-hold 10m --max-hold 2h -E 0 -- ./report`

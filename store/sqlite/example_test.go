@@ -71,7 +71,7 @@ func Example_transaction() {
 	}
 	defer locks.Close(ctx)
 
-	db, err := sql.Open("sqlite", path+"?_txlock=immediate&_pragma=busy_timeout(5000)")
+	db, err := sql.Open("sqlite", path+"?_txlock=immediate&_pragma=busy_timeout(5000)&_time_format=sqlite")
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -72,5 +72,6 @@ func (o openTx) Tx(context.Context) (dialect.Tx, error) { return dialect.NopTx(o
 // SQLite returns the argument of gorm.Open for a file that also holds the locks. The driver name selects
 // modernc.org/sqlite, because GORM's default driver would corrupt that file.
 func SQLite(path string) gorm.Dialector {
-	return sqlite.New(sqlite.Config{DriverName: "sqlite", DSN: path + "?_txlock=immediate&_pragma=busy_timeout(5000)"})
+	dsn := path + "?_txlock=immediate&_pragma=busy_timeout(5000)&_time_format=sqlite"
+	return sqlite.New(sqlite.Config{DriverName: "sqlite", DSN: dsn})
 }
