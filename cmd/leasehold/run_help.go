@@ -87,5 +87,7 @@ const runExample = `  # One deployment at a time, across all machines.
 
   # In each machine's crontab. One machine runs the job, and the rest skip it.
   # Cron does not inherit your variables, so the crontab names the database.
+  PATH=/usr/local/bin:/usr/bin:/bin
   LEASEHOLD_STORE=postgres://app@db.example.com/app
+  LEASEHOLD_PASSWORD_FILE=/etc/leasehold/password
   0 3 * * *  leasehold run report --min-hold 10m --max-hold 2h -E 0 -- ./report`
