@@ -59,6 +59,7 @@ func (p *pool) engine() sqlpool.Engine {
 		NotApplied:    insideTransaction,
 		Harmless:      lostRace,
 		Ready:         resetIfNeeded,
+		Silent:        isSilent,
 		RoundTrip:     roundTrip,
 		Warm:          warmParser,
 		Shorten:       p.shorten,

@@ -106,17 +106,18 @@ func (c *connection) Close() error {
 	return nil
 }
 
-// ended reports whether the server or a proxy has closed an idle connection, or has gone silent. It is better to find out
-// now, because a statement that fails on that connection would have an unknown outcome.
+// ended reports whether the server or a proxy has closed an idle connection. It is better to find out now, because a
+// statement that fails on that connection would have an unknown outcome.
 func (s *sockets) ended() bool {
 	used := s.used()
-	if used == nil {
-		return false
-	}
+	return used != nil && dial.Readable(used)
+}
 
-	// Without the keepalives of the store's own dialer, a healthy server is silent too.
-	silent := !s.connector.customDialer && dial.Silent(used.Conn)
-	return silent || dial.Readable(used)
+// silent reports whether the server no longer acknowledges keepalives. A custom dialer may not send any, so its
+// connections never count as silent.
+func (s *sockets) silent() bool {
+	used := s.used()
+	return used != nil && !s.connector.customDialer && dial.Silent(used.Conn)
 }
 
 // used returns the socket that the session uses, which is the newest one that is still open. There can be others,
@@ -170,6 +171,12 @@ func roundTrip(conn *sql.Conn) time.Duration {
 		}
 	}
 	return 0
+}
+
+// isSilent implements [sqlpool.Engine.Silent].
+func isSilent(conn *sql.Conn) bool {
+	c := connectionOf(conn)
+	return c != nil && c.sockets.silent()
 }
 
 // abort implements [sqlpool.Engine.Abort]. It returns a function that closes the sockets of conn, even during a

@@ -33,7 +33,7 @@ func TestSilentConnectionIsNotReused(t *testing.T) {
 	require.NoError(t, paused.used().Conn.(*net.TCPConn).SetKeepAlive(false)) // A paused machine sends none.
 	time.Sleep(dial.DeadAfter + time.Second)
 
-	assert.True(t, paused.ended())
-	assert.False(t, healthy.ended())
-	assert.False(t, custom.ended(), "it may never have asked the server")
+	assert.True(t, paused.silent())
+	assert.False(t, healthy.silent())
+	assert.False(t, custom.silent(), "it may never have asked the server")
 }

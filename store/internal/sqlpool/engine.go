@@ -60,6 +60,9 @@ type Engine struct {
 	// ResetSession.
 	Ready func(ctx context.Context, conn *sql.Conn, failed bool) error
 
+	// Silent applies dial.Silent to the socket of an idle session.
+	Silent func(*sql.Conn) bool
+
 	// RoundTrip returns the network latency of a connection. If it is nil, the pool mistakes that latency for work that
 	// the server does for a new session, and grows more slowly than it could.
 	RoundTrip func(*sql.Conn) time.Duration

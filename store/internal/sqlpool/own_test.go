@@ -2,6 +2,7 @@ package sqlpool
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"slices"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/protocol/handle"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 	"github.com/aaravsoft/leasehold/store/internal/dial"
 )
 
@@ -298,5 +300,23 @@ func TestLoginThatMeetsAStallDoesNotKeepThePoolSmall(t *testing.T) {
 
 		g.end(g.begin(), 2*time.Second, nil)
 		assert.Greater(t, time.Until(g.backoffEnd), time.Minute, "logins really are expensive")
+	})
+}
+
+func TestOnlyARenewalUsesASilentSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, srv := newSessions(t, nil)
+		use := func(priority budget.Priority) *session {
+			s, err := o.take(t.Context(), Call{Priority: priority})
+			require.NoError(t, err)
+			o.put(s, worked)
+			return s
+		}
+		first := use(budget.Ordinary)
+		o.engine.Silent = func(conn *sql.Conn) bool { return conn == first.conn }
+
+		assert.Same(t, first, use(budget.Renewing))
+		assert.NotSame(t, first, use(budget.Releasing))
+		assert.EqualValues(t, 1, srv.open.Load())
 	})
 }
