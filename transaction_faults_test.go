@@ -130,12 +130,15 @@ func TestRefusedLoginAtBeginGives503OnlyInAnOutage(t *testing.T) {
 	// These errors are injected. The next test has a real server that is full.
 	for driver, refusals := range map[string]map[int][]error{
 		"sqlserver": {
-			outage:  {onSQLServer(983, 4060, 18456), onSQLServer(976), onSQLServer(40613), errors.New("TLS Handshake failed: EOF")},
-			mistake: {onSQLServer(18456), onSQLServer(40615)},
+			outage: {
+				onSQLServer(983, 4060, 18456), onSQLServer(976), onSQLServer(17809), errors.New("TLS Handshake failed: EOF"),
+				mssqldb.Error{Number: 33557097, Message: `too many connections for role "app"`}, // Babelfish
+			},
+			mistake: {onSQLServer(18456), onSQLServer(40615), onSQLServer(33557097)},
 		},
 		"mysql": {
 			outage:  {&mysqldb.MySQLError{Number: 1040}, &mysqldb.MySQLError{Number: 1047}, &mysqldb.MySQLError{Number: 1053}},
-			mistake: {&mysqldb.MySQLError{Number: 1045}, &mysqldb.MySQLError{Number: 1568}},
+			mistake: {&mysqldb.MySQLError{Number: 1045}, &mysqldb.MySQLError{Number: 1193}},
 		},
 		"pgx": {
 			outage:  {&pgconn.PgError{Code: "53300"}, &pgconn.PgError{Code: "55000"}, &pgconn.PgError{Code: "57P03"}},

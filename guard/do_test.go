@@ -56,7 +56,8 @@ func TestOnlyTheCallerCanCancel(t *testing.T) {
 			outer.lose(Taken)
 			return sql.ErrTxDone
 		})
-		assert.Same(t, sql.ErrTxDone, err)
+		assert.ErrorIs(t, err, context.Canceled, "the inner lock is still held")
+		assert.NotErrorIs(t, outer.g.Do(func(context.Context) error { return err }), context.Canceled)
 	})
 
 	bubble(t, "the outer call unlocks", func(t *testing.T) {

@@ -29,9 +29,9 @@ import (
 // permissions on the lock table.
 //
 // Call Fence last, and commit immediately. Fence locks the lease's row, so other processes wait for the name until tx
-// ends, and the renewals and the Unlock of this lock may have to wait too. If you have several guards, call Fence in the order of
-// their names, to avoid deadlocks. For a LockAll or a writer, a single call covers all rows that have not been
-// unlocked, and takes the round trips of one fence for each row.
+// ends, and the renewals and the Unlock of this lock may have to wait too. If you have several guards, call Fence in
+// the order of their names, to avoid deadlocks. For a LockAll or a writer, a single call covers all rows that have not
+// been unlocked, and takes the round trips of one fence for each row.
 //
 // On SQL Server and MySQL, a fence lets a blocked renewal go first, so parallel transactions do not cost the lock. That
 // holds if each commits within about 2 s of its fence, and within a tenth of the TTL.

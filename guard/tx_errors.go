@@ -16,7 +16,7 @@ func (g *Guard) beginError(err error) error {
 	case g.isUnlocked():
 		err = afterUnlock(err)
 	case g.interrupted(err):
-		err = g.withCancellation(err)
+		err = withCancellation(err)
 	case g.control.shared.Dialect().CannotConnect(err):
 		err = fmt.Errorf("%w: %w", dialect.ErrDisconnected, err)
 	}
@@ -34,7 +34,7 @@ func (g *Guard) beginError(err error) error {
 // because it may compare them with ==.
 func (g *Guard) workError(err error) error {
 	if g.isCanceled() && g.control.shared.Dialect().Interrupted(err) {
-		return g.withCancellation(err)
+		return withCancellation(err)
 	}
 	return err
 }
@@ -52,11 +52,9 @@ func (g *Guard) interrupted(err error) bool {
 // respond in time may well be down.
 func (g *Guard) isCanceled() bool { return errors.Is(g.Context().Err(), context.Canceled) }
 
-// withCancellation makes the error of an interrupted statement, such as "bad connection", match context.Canceled. It
-// does not if a lost lock has interrupted the statement, because the caller would take that for its own cancellation.
-func (g *Guard) withCancellation(err error) error {
-	lost := errors.Is(context.Cause(g.Context()), store.ErrLost)
-	if lost || errors.Is(err, context.Canceled) {
+// withCancellation makes the error of an interrupted statement, such as "bad connection", match context.Canceled.
+func withCancellation(err error) error {
+	if errors.Is(err, context.Canceled) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", context.Canceled, err)

@@ -86,6 +86,10 @@ var postgresErrors = []struct {
 	{"relation ", 208},                            // … does not exist
 	{"column ", 207},
 	{"code point 0", 2628}, // text with the character U+0000
+	{"too many clients", 17809},
+	{"too many connections", 17809},
+	{"remaining connection slots", 17809},
+	{"the database system is ", 18401}, // starting up, or shutting down
 }
 
 // number returns the SQL Server number of an error, or 0 for an unrecognized error of Babelfish.

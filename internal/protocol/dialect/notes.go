@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Notes are what a store knows about the transaction of one DoTx, in [Rules.Admit] and in the fence. They are a context
+// Notes pass facts about the transaction of one DoTx to the store's [Rules.Admit] and to its fence. They are a context
 // value because they have to pass through store.Fencer, and so through every wrapper of a store.
 type Notes struct {
 	// IdleLimit is set by DoTx, whose commit follows the fence at once. A store may ask its server to end the transaction
