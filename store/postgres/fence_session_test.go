@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -58,6 +59,29 @@ func TestFenceNeverKeepsAPlanThatScansTheTable(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestFenceIsNotPlannedEachTime(t *testing.T) {
+	t.Parallel()
+	ctx, dsn := t.Context(), pgtest.Shared(t)
+	locks, err := mutex.New(ready(t, dsn, newTable(t, dsn)), mutex.Config{})
+	require.NoError(t, err)
+	defer locks.Close(ctx)
+	conn, err := pgx.Connect(ctx, dsn)
+	require.NoError(t, err)
+	defer conn.Close(ctx)
+	if strings.HasPrefix(conn.PgConn().ParameterStatus("server_version"), "13.") {
+		t.Skip("PostgreSQL 13 does not count its plans")
+	}
+
+	for range 10 {
+		require.NoError(t, mutexpgx.DoTx(ctx, locks, conn, "job", func(context.Context, pgx.Tx) error { return nil }))
+	}
+
+	var reused int
+	const plans = "SELECT generic_plans FROM pg_prepared_statements WHERE statement LIKE 'WITH tx AS%'"
+	require.NoError(t, conn.QueryRow(ctx, plans).Scan(&reused))
+	assert.Positive(t, reused)
 }
 
 // observedFences is a wrapper that notes the idle limit of a transaction after each fence.
