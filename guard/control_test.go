@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -38,6 +42,23 @@ func TestReports(t *testing.T) {
 		require.Equal(t, State{Renewals: 1}, r.State())
 	})
 
+	bubble(t, "a loss counts only the failures since the last success", func(t *testing.T) {
+		r := newRig(t, t.Context())
+		time.Sleep(time.Second)
+		for _, err := range []error{errDown, nil, errDown, store.ErrLost} {
+			r.Report(Now(), err)
+		}
+		require.Equal(t, 1, r.State().Loss.Attempts)
+	})
+
+	bubble(t, "OnChange hears of failed work at once", func(t *testing.T) {
+		r := newRig(t, t.Context())
+		var seen error
+		r.OnChange(func(_, after State) { seen = after.WorkErr })
+		r.g.Fail(errDown)
+		require.Equal(t, errDown, seen)
+	})
+
 	bubble(t, "ErrLost ends the context at once", func(t *testing.T) {
 		r := newRig(t, t.Context())
 		r.Report(Now(), fmt.Errorf("%w: no such key", store.ErrLost))
@@ -52,6 +73,7 @@ func TestReports(t *testing.T) {
 		for _, err := range []error{nil, errDown, store.ErrLost} {
 			r.Report(Now(), err)
 		}
+		r.g.Fail(errDown)
 		require.Equal(t, State{Unlocked: true, Released: true}, r.State())
 	})
 
@@ -95,4 +117,51 @@ func TestReleaseGetsALiveContextWithALimit(t *testing.T) {
 			require.Equal(t, limit, r.at())
 		})
 	}
+}
+
+// manualParent is an application's own context. The test decides when each of its watchers learns of a cancellation.
+type manualParent struct {
+	context.Context
+	watchers []func()
+	stopped  atomic.Int64
+}
+
+func (*manualParent) Value(any) any { return nil } // so that package context has to call AfterFunc
+
+func (p *manualParent) AfterFunc(f func()) (stop func() bool) {
+	p.watchers = append(p.watchers, f)
+	return func() bool { return p.stopped.Add(1) > 0 }
+}
+
+func TestParent(t *testing.T) {
+	bubble(t, "draining begins whichever watcher learns of the cancellation first", func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		parent := &manualParent{Context: ctx}
+		r := newRig(t, parent)
+		cancel()
+		for _, notify := range slices.Backward(parent.watchers) {
+			notify()
+			synctest.Wait()
+		}
+		require.True(t, r.State().Draining)
+	})
+
+	bubble(t, "an unlocked guard leaves no watcher and no timer", func(t *testing.T) {
+		parent := &manualParent{Context: t.Context()}
+		var readings atomic.Int64
+		r := newRig(t, parent, func(s *setup) {
+			read := s.read
+			s.read = func() clock.Instant {
+				readings.Add(1)
+				return read()
+			}
+		})
+		require.NoError(t, r.g.Unlock())
+		require.EqualValues(t, len(parent.watchers), parent.stopped.Load())
+
+		time.Sleep(time.Second) // The clock's own watch ends at its next tick.
+		before := readings.Load()
+		time.Sleep(time.Hour)
+		require.Equal(t, before, readings.Load())
+	})
 }

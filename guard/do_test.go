@@ -98,3 +98,29 @@ func TestDoReturnsWhatHappened(t *testing.T) {
 		})
 	}
 }
+
+func TestDoReportsALossOnce(t *testing.T) {
+	declined := errors.New("declined")
+	for _, result := range []error{nil, context.Canceled, &store.UnavailableError{Op: "begin", Err: context.Canceled}, declined} {
+		g := newFencedGuard(t.Context())
+		db := emptydb.Open(t)
+		db.OnBegin = func() error {
+			g.control.Report(Now(), store.ErrLost)
+			return result
+		}
+		work := func(context.Context) error { return db.OnBegin() }
+
+		var err error
+		if errors.Is(result, store.ErrUnavailable) { // only DoTx itself can fail in this way
+			err = g.DoTx(db.DB, writeNothing)
+		} else {
+			err = g.Do(work)
+		}
+
+		if errors.Is(result, declined) {
+			assert.Equal(t, errors.Join(g.Err(), declined), err)
+		} else {
+			assert.Same(t, g.Err(), err)
+		}
+	}
+}

@@ -27,6 +27,19 @@ func TestDrain(t *testing.T) {
 		synctest.Wait()
 		require.False(t, r.State().NeedsRenewal(), "Drain is over")
 	})
+
+	for name, end := range map[string]func(*rig){
+		"a loss":    func(r *rig) { r.lose(Gone) },
+		"an Unlock": func(r *rig) { _ = r.g.Unlock() },
+	} {
+		bubble(t, name+" ends the draining", func(t *testing.T) {
+			r := newRig(t, t.Context())
+			r.Close()
+			require.True(t, r.State().Draining)
+			end(r)
+			require.False(t, r.State().Draining)
+		})
+	}
 }
 
 func TestErrWhileDraining(t *testing.T) {

@@ -2,6 +2,7 @@ package guard
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -53,6 +54,49 @@ func TestFenceWaitsOnlyForABlockedRenewal(t *testing.T) {
 
 		time.AfterFunc(time.Second, func() { c.Report(Now(), nil) })
 		assert.InDelta(t, time.Second, timeFence(ctx, t, g, "fourth"), float64(backoff.Retries.Min))
+
+		c.Report(Timestamp{}, &store.UnavailableError{Op: "renew", Busy: true})
+		c.Abandon()
+		assert.Zero(t, timeFence(ctx, t, g, "fifth"), "no renewal follows")
+	})
+}
+
+// newQueuedLock returns the guards of a lock with several rows, whose fences exclude each other.
+func newQueuedLock(ctx context.Context, rows int, fence func(tx any)) (parts []*Guard) {
+	for range rows {
+		part, _ := newQueuedGuard(ctx, true, fence)
+		parts = append(parts, part)
+		parts[0].tie(part)
+	}
+	return parts
+}
+
+func TestFencesTakeTurnsForAsLongAsTheQueueAdvances(t *testing.T) {
+	const perRow = maxFenceStall - time.Second
+	for _, rows := range []int{1, 3} {
+		bubble(t, fmt.Sprint(rows, " rows"), func(t *testing.T) {
+			g := newQueuedLock(t.Context(), rows, func(any) { time.Sleep(perRow) })[0]
+			const rounds = 3
+			began := time.Now()
+
+			var workers sync.WaitGroup
+			for tx := range rounds * fenceTurns {
+				workers.Go(func() { assert.NoError(t, g.Fence(t.Context(), tx)) })
+			}
+			workers.Wait()
+
+			assert.Equal(t, time.Duration(rounds*rows)*perRow, time.Since(began))
+		})
+	}
+}
+
+func TestFenceOfAnotherPartDoesNotWaitForItsOwnTransaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		parts := newQueuedLock(t.Context(), 2, func(any) {})
+		require.NoError(t, parts[0].Fence(t.Context(), "tx"))
+
+		parts[1].control.Report(Timestamp{}, &store.UnavailableError{Op: "renew", Busy: true})
+		assert.Zero(t, timeFence(t.Context(), t, parts[1], "tx"))
 	})
 }
 

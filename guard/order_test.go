@@ -49,6 +49,14 @@ func TestContextEndsFirst(t *testing.T) {
 		require.Equal(t, []string{"lost", "release"}, r.seen())
 	})
 
+	bubble(t, "OnChange sees no loss under a live context", func(t *testing.T) {
+		r, resume := stalled(t)
+		defer resume()
+		var seen error
+		r.OnChange(func(_, _ State) { seen = r.g.Context().Err() })
+		require.Error(t, seen)
+	})
+
 	bubble(t, "Err ends the context if trust is over", func(t *testing.T) {
 		r, resume := stalled(t)
 		defer resume()

@@ -3,6 +3,7 @@ package guard
 import (
 	"context"
 	"database/sql"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -72,22 +73,25 @@ func TestPanicInACommitReachesTheCaller(t *testing.T) {
 }
 
 func TestCommitThatTimesOutInterruptsTheDriver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		db := emptydb.Open(t)
-		tx := &sqlTx{db: db.DB, fn: writeNothing}
-		db.OnCommit = func() error {
-			<-tx.ctx.Done() // pgx commits with the context of BeginTx
-			return tx.ctx.Err()
-		}
-		_, err := tx.Begin(t.Context(), sql.LevelDefault)
-		require.NoError(t, err)
-		limited, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
+	for _, late := range []error{context.Canceled, nil} {
+		bubble(t, fmt.Sprint("it then returns ", late), func(t *testing.T) {
+			db := emptydb.Open(t)
+			tx := &sqlTx{db: db.DB, fn: writeNothing}
+			db.OnCommit = func() error {
+				<-tx.ctx.Done() // pgx commits with the context of BeginTx
+				return late
+			}
+			_, err := tx.Begin(t.Context(), sql.LevelDefault)
+			require.NoError(t, err)
+			limited, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
 
-		require.ErrorIs(t, tx.Commit(limited), context.DeadlineExceeded)
+			require.ErrorIs(t, tx.Commit(limited), context.DeadlineExceeded)
 
-		synctest.Wait()
-		assert.Zero(t, db.Stats().OpenConnections)
-		tx.End(limited)
-	})
+			synctest.Wait()
+			assert.Equal(t, late != nil, db.Stats().OpenConnections == 0, "a failed commit closes its connection at once")
+			tx.End(t.Context())
+			assert.Zero(t, db.Stats().OpenConnections)
+		})
+	}
 }

@@ -21,6 +21,12 @@ type DB struct {
 
 	// OnCommit, if it is set, decides the result of each commit.
 	OnCommit func() error
+
+	// OnExec, if it is set, decides the result of each statement.
+	OnExec func(ctx context.Context, statement string) error
+
+	// Dead makes the driver report that its connections are no longer valid.
+	Dead atomic.Bool
 }
 
 // Open returns a database that is closed when the test ends.
@@ -49,6 +55,15 @@ func (c conn) Prepare(string) (driver.Stmt, error)          { return nil, errors
 func (c conn) Close() error                                 { return nil }
 func (c conn) Begin() (driver.Tx, error)                    { return c, nil }
 func (c conn) Rollback() error                              { return nil }
+
+func (c conn) IsValid() bool { return !c.db.Dead.Load() }
+
+func (c conn) ExecContext(ctx context.Context, statement string, _ []driver.NamedValue) (driver.Result, error) {
+	if c.db.OnExec == nil {
+		return nil, errors.ErrUnsupported
+	}
+	return driver.ResultNoRows, c.db.OnExec(ctx, statement)
+}
 
 func (c conn) BeginTx(context.Context, driver.TxOptions) (driver.Tx, error) {
 	if c.db.OnBegin != nil {

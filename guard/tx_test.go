@@ -1,0 +1,129 @@
+package guard
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/client/link"
+	"github.com/aaravsoft/leasehold/internal/client/progress"
+	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
+	"github.com/aaravsoft/leasehold/internal/testkit/emptydb"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+func TestDoTxNamesTheCauseOfAFailure(t *testing.T) {
+	invalid := fmt.Errorf("%w transaction", store.ErrInvalid)
+	lostAndBroken := errors.Join(store.ErrLost, driver.ErrBadConn)
+	timedOut := &store.UnavailableError{Op: "log in", Unclear: true, Err: io.EOF}
+	interrupted := &store.UnavailableError{Op: "log in", Err: context.Canceled}
+
+	for name, test := range map[string]struct {
+		step    string // the last step that runs
+		err     error  // its result
+		hangsUp bool   // the caller cancels during it
+		lost    bool   // the release finds that the lock was lost
+
+		is, isNot error
+		says      string
+	}{
+		"a dead connection":              {step: "begin", err: driver.ErrBadConn, is: dialect.ErrDisconnected, isNot: context.Canceled},
+		"a refused begin":                {step: "begin", err: invalid, is: invalid, says: `do "job": begin: `},
+		"a begin that times out":         {step: "begin", err: timedOut, is: store.ErrUnavailable, isNot: store.ErrUnclear},
+		"a hang-up closes the socket":    {step: "begin", err: io.EOF, hangsUp: true, is: context.Canceled},
+		"a hang-up is not retried":       {step: "begin", err: driver.ErrBadConn, hangsUp: true, is: driver.ErrBadConn},
+		"a loss interrupts the begin":    {step: "begin", err: interrupted, lost: true, is: store.ErrLost, isNot: context.Canceled},
+		"the work ends its transaction":  {step: "work", err: sql.ErrTxDone, is: sql.ErrTxDone, isNot: context.Canceled},
+		"the work ignores a hang-up":     {step: "work", hangsUp: true, is: context.Canceled},
+		"a hang-up just after the fence": {step: "fence", hangsUp: true, is: context.Canceled, isNot: store.ErrUnclear},
+		"a hang-up hides no loss":        {step: "fence", err: lostAndBroken, hangsUp: true, is: store.ErrLost},
+		"a loss hides no mistake":        {step: "fence", err: invalid, lost: true, is: store.ErrInvalid},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			ctx, hangUp := context.WithCancel(t.Context())
+			defer hangUp()
+			var last string
+			run := func(step string) error {
+				last = step
+				if step != test.step {
+					return nil
+				}
+				if test.hangsUp {
+					hangUp()
+					synctest.Wait()
+				}
+				return test.err
+			}
+			db := emptydb.Open(t)
+			db.OnBegin = func() error { return run("begin") }
+			grant := Grant{Name: "job", Sent: Now(), TTL: time.Hour, Fence: func(context.Context, any) error { return run("fence") }}
+			if test.lost {
+				grant.Release = func(context.Context) error { return store.ErrLost }
+			}
+			g, _ := New(ctx, grant)
+
+			err := g.DoTx(db.DB, func(context.Context, *sql.Tx) error { return run("work") })
+
+			require.ErrorIs(t, err, test.is)
+			assert.NotErrorIs(t, err, test.isNot)
+			assert.ErrorContains(t, err, test.says)
+			assert.NotEqual(t, progress.Unknown, progress.Of(err))
+			assert.Equal(t, test.step, last)
+			assert.Zero(t, db.Commits.Load())
+		})
+	}
+}
+
+func TestDoTxRefusesAMistakeBeforeItBegins(t *testing.T) {
+	db := emptydb.Open(t)
+	db.OnBegin = func() error { return errors.New("the transaction has begun") }
+	ctx := t.Context()
+
+	assert.ErrorIs(t, newFencedGuard(ctx).DoTx(nil, writeNothing), store.ErrInvalid)
+	assert.ErrorIs(t, newFencedGuard(ctx).DoTx(db.DB, nil), store.ErrInvalid)
+
+	strict := newFencedGuard(ctx)
+	strict.control.shared.Client = &link.Client{Dialect: dialect.Rules{
+		Isolation: func(sql.IsolationLevel) error { return store.ErrInvalid },
+	}}
+	assert.ErrorIs(t, strict.DoTx(db.DB, writeNothing), store.ErrInvalid)
+
+	unfenced, _ := New(ctx, Grant{Sent: Now(), TTL: time.Hour})
+	assert.ErrorIs(t, unfenced.Fence(ctx, "tx"), store.ErrMisconfigured)
+	assert.ErrorIs(t, unfenced.DoTx(db.DB, writeNothing), store.ErrMisconfigured)
+}
+
+// A job stays locked after a failure for as long as one of its commits is in doubt.
+func TestOnlyAnUnclearCommitStaysInDoubt(t *testing.T) {
+	for commit, inDoubt := range map[error]int64{nil: 0, io.EOF: 1} {
+		db := emptydb.Open(t)
+		db.OnCommit = func() error { return commit }
+		g := newFencedGuard(t.Context())
+
+		require.ErrorIs(t, g.DoTx(db.DB, writeNothing), commit)
+
+		assert.Equal(t, inDoubt, g.control.shared.CommitsInDoubt.Load())
+		assert.Equal(t, commit == nil, g.control.shared.Committed.Load())
+	}
+}
+
+func TestFenceOfALostGuard(t *testing.T) {
+	for _, result := range []error{store.ErrLost, store.ErrInvalid} {
+		g, c := New(t.Context(), Grant{Sent: Now(), TTL: time.Hour, Fence: func(context.Context, any) error { return result }})
+		c.Report(Now(), &LostError{Reason: Broken})
+
+		err := g.Fence(t.Context(), "tx")
+
+		require.ErrorIs(t, err, result)
+		assert.Equal(t, errors.Is(result, store.ErrLost), errors.As(err, new(*LostError)), "only a loss says why the lock was lost")
+	}
+}
