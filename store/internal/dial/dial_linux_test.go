@@ -21,6 +21,7 @@ func TestDialer(t *testing.T) {
 			conn, err := Dialer().DialContext(t.Context(), network, listener.Addr().String())
 			require.NoError(t, err)
 			defer conn.Close()
+			require.False(t, Silent(conn))
 			tcp, ok := conn.(*net.TCPConn)
 			if !ok {
 				return
@@ -61,6 +62,9 @@ func TestKeepalivesTellAVanishedServerFromASlowOne(t *testing.T) {
 	require.NoError(t, toVanished.SetReadDeadline(time.Now().Add(14*time.Second))) // before Go's default keepalive
 	_, err = toVanished.Read(make([]byte, 1))
 	require.ErrorIs(t, err, unix.ETIMEDOUT)
+
+	require.True(t, Silent(toVanished))
+	require.False(t, Silent(toSlow))
 
 	_, err = slow.Write([]byte{1})
 	require.NoError(t, err)
