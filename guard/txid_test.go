@@ -58,3 +58,18 @@ func TestFenceKeepsNothingInMemory(t *testing.T) {
 		})
 	}
 }
+
+// A rollback to a savepoint can undo a fence, so only the other parts of the lock may rely on it.
+func TestRepeatedFenceCoversAllRowsAgain(t *testing.T) {
+	fenced := 0
+	parts := newQueuedLock(t.Context(), 3, func(any) { fenced++ })
+	rowsOf := func(g *Guard) int {
+		fenced = 0
+		require.NoError(t, g.Fence(t.Context(), "tx"))
+		return fenced
+	}
+
+	assert.Equal(t, 3, rowsOf(parts[0]))
+	assert.Equal(t, 1, rowsOf(parts[1]))
+	assert.Equal(t, 3, rowsOf(parts[0]))
+}

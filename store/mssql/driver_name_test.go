@@ -57,3 +57,15 @@ func TestDoTxWorksUnderTheOldDriverName(t *testing.T) {
 	require.NoError(t, db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM Accounts").Scan(&deposits))
 	assert.Equal(t, 1, deposits)
 }
+
+func TestGrantNamesTheWrongDriverName(t *testing.T) {
+	t.Parallel()
+	db, err := sql.Open("mssql", simtest.Run(t, mssqlsim.Options{}).DSN())
+	require.NoError(t, err)
+	defer db.Close()
+	s, err := mssql.New(db, mssql.Config{})
+	require.NoError(t, err)
+	defer s.Close()
+
+	require.ErrorContains(t, s.Grant(t.Context(), "app"), `the driver name "sqlserver"`)
+}

@@ -52,3 +52,48 @@ func TestOnlyAStatementThatHasChangedNothingIsSentAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestRetriesStop(t *testing.T) {
+	query := func(p *Pool) error {
+		return p.Query(context.Background(), Call{}, func() {}, func(*sql.Rows) error { return nil })
+	}
+
+	bubble(t, "after a login has failed", func(t *testing.T) {
+		s := &server{login: func(context.Context) error { return errBroken }}
+		p := Open(s, Config{Engine: engine})
+		defer p.Close()
+		assert.ErrorIs(t, query(p), errBroken)
+		assert.EqualValues(t, 1, s.begun.Load())
+	})
+
+	bubble(t, "after the response has begun", func(t *testing.T) {
+		sent := 0
+		p := Open(&server{rowsErr: driver.ErrBadConn, query: func(context.Context, string) error {
+			sent++
+			return nil
+		}}, Config{Engine: engine})
+		defer p.Close()
+		assert.ErrorIs(t, query(p), store.ErrUnclear)
+		assert.Equal(t, 1, sent)
+	})
+
+	bubble(t, "after a success, although more sessions are idle", func(t *testing.T) {
+		results := []error{errHalfDone, nil}
+		db := sql.OpenDB(&server{query: func(context.Context, string) error {
+			result := results[0]
+			results = results[1:]
+			return result
+		}})
+		defer db.Close()
+		first, err := db.Conn(t.Context())
+		assert.NoError(t, err)
+		assert.NoError(t, errors.Join(db.PingContext(t.Context()), first.Close())) // leaves two idle sessions
+
+		e := engine
+		e.NotApplied = e.Unusable
+		p := Borrow(db, Config{Engine: e})
+		defer p.Close()
+		assert.NoError(t, query(p))
+		assert.Empty(t, results)
+	})
+}

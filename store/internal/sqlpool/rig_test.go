@@ -1,6 +1,7 @@
 package sqlpool
 
 import (
+	"cmp"
 	"context"
 	"database/sql/driver"
 	"errors"
@@ -15,8 +16,9 @@ import (
 // server is a driver.Connector whose logins and statements do what a test says.
 type server struct {
 	driver.Connector
-	login func(context.Context) error                  // nil: succeeds
-	query func(ctx context.Context, text string) error // nil: succeeds
+	login   func(context.Context) error                  // nil: succeeds
+	query   func(ctx context.Context, text string) error // nil: succeeds
+	rowsErr error                                        // ends the rows of each query, unless it is nil
 
 	begun, logins, open, pings atomic.Int64
 }
@@ -52,14 +54,14 @@ func (c *connection) QueryContext(ctx context.Context, text string, _ []driver.N
 	if c.server.query == nil {
 		return noRows{}, nil
 	}
-	return noRows{}, c.server.query(ctx, text)
+	return noRows{c.server.rowsErr}, c.server.query(ctx, text)
 }
 
-type noRows struct{}
+type noRows struct{ err error }
 
-func (noRows) Columns() []string         { return []string{"none"} }
-func (noRows) Close() error              { return nil }
-func (noRows) Next([]driver.Value) error { return io.EOF }
+func (noRows) Columns() []string           { return []string{"none"} }
+func (noRows) Close() error                { return nil }
+func (r noRows) Next([]driver.Value) error { return cmp.Or(r.err, io.EOF) }
 
 var errBroken, errHalfDone = errors.New("the connection is broken"), errors.New("the transaction is still open")
 
