@@ -2,6 +2,7 @@ package scenario_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -32,6 +33,25 @@ func TestOutageLogsItsStartAndItsEnd(t *testing.T) {
 			require.Regexp(t, `INFO[^\n]*locks can be taken again`, outage[2:])
 			require.Regexp(t, `INFO[^\n]*store is closed`, outage[2:])
 			require.Greater(t, changes, 20)
+		}
+	})
+}
+
+// A change passes through the breaker's queue before it reaches the client's. Whether it is still there at Close depends
+// on the scheduler, so the test has many rounds.
+func TestCloseWaitsForTheLastChangeOfTheBreaker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for range 200 {
+			r := newRig(t)
+			var last breaker.Phase
+			c := r.client(mutex.Config{Hooks: mutex.Hooks{Breaker: func(s breaker.State) { last = s.Phase }}})
+			r.outage(errDown)
+			time.AfterFunc(5*time.Second, r.faults.Clear)
+			require.NoError(t, mustLock(t, c, "job").Unlock())
+
+			require.NoError(t, c.Close(t.Context()))
+
+			require.Equal(t, breaker.Closed, last)
 		}
 	})
 }
