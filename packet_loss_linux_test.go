@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -51,14 +52,15 @@ var lossyServers = []lossyServer{
 type networkFault struct {
 	name      string
 	cause     func(route) // It returns when the database can be reached again.
+	times     int
 	ttl       time.Duration
 	losesLock bool
 }
 
 var networkFaults = []networkFault{
-	{name: "outage", cause: route.outage, ttl: time.Minute},
-	{name: "failover", cause: route.failover, ttl: time.Minute},
-	{name: "pause", cause: route.pause, ttl: 30 * time.Second, losesLock: true},
+	{name: "outage", cause: route.outage, times: 3, ttl: time.Minute},
+	{name: "failover", cause: route.failover, times: 1, ttl: time.Minute},
+	{name: "pause", cause: route.pause, times: 1, ttl: 30 * time.Second, losesLock: true},
 }
 
 type lossyRow struct {
@@ -164,11 +166,14 @@ func (row lossyRow) check(t *testing.T, r route, dsn string) {
 	defer stop()
 
 	calls := map[string]func() error{}
+	connections := map[string][]string{} // those that each client has opened before the fault
 	var held []*mutex.Guard
 	for method, prepare := range firstCalls {
 		name := fmt.Sprint(r.number, "/", method)
+		ofOthers := r.sockets(t, "dst")
 		locks := open(t, dsn, cfg)
 		calls[method] = prepare(t, locks, name)
+		connections[method] = without(r.sockets(t, "dst"), ofOthers)
 
 		switch row.activity {
 		case "holding":
@@ -189,21 +194,25 @@ func (row lossyRow) check(t *testing.T, r route, dsn string) {
 		traffic.Go(func() { _ = waiter.Do(ctx, held[0].Name(), doNothing) })
 	}
 
-	before := r.sockets(t, "dst")
-	require.NotEmpty(t, before)
-	row.fault.cause(r)
-	time.Sleep(recoveryLimit)
+	require.NotEmpty(t, r.sockets(t, "dst"))
+	for range row.fault.times {
+		row.fault.cause(r)
+		time.Sleep(recoveryLimit)
 
-	for method, call := range calls {
-		assert.NoError(t, call(), method)
-	}
-	for _, g := range held {
-		assert.Equal(t, row.fault.losesLock, awaitRenewal(g) != nil, "lost: %v", g.Err())
+		for method, call := range calls {
+			assert.NoError(t, call(), method)
+		}
+		for _, g := range held {
+			assert.Equal(t, row.fault.losesLock, awaitRenewal(g) != nil, "lost: %v", g.Err())
+		}
 	}
 
 	if row.server.keepsIdle && row.fault.name == "outage" && row.activity == "idle" {
-		reused := len(intersect(before, r.sockets(t, "dst")))
-		assert.GreaterOrEqual(t, reused, len(calls)-1, "only the client with a lock may have been sweeping when the outage began")
+		// The other clients have taken a lock, which can start a sweep that runs into an outage.
+		for _, method := range []string{"Holder", "Health"} {
+			require.NotEmpty(t, connections[method])
+			assert.Subset(t, r.sockets(t, "dst"), connections[method], "%s must keep its idle connection", method)
+		}
 
 		// During a request, the kernel must still give up before the call's own timeout, or a failover would be slow.
 		restore := r.dropPackets()
@@ -227,11 +236,6 @@ func awaitRenewal(g *mutex.Guard) error {
 	return g.Err()
 }
 
-func intersect(a, b map[string]bool) (both []string) {
-	for element := range a {
-		if b[element] {
-			both = append(both, element)
-		}
-	}
-	return both
+func without(all, unwanted []string) []string {
+	return slices.DeleteFunc(all, func(s string) bool { return slices.Contains(unwanted, s) })
 }

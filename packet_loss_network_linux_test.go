@@ -86,14 +86,13 @@ func (r route) register() string {
 }
 
 // sockets returns the open connections of the route. The server's ends have its address as "src", and the client's as "dst".
-func (r route) sockets(t require.TestingT, end string) map[string]bool {
+func (r route) sockets(t require.TestingT, end string) (found []string) {
 	output, err := exec.CommandContext(r.t.Context(), "ss", "-Htn", "state", "established", end, r.address(0)+"/24").Output()
 	require.NoError(t, err)
 
-	found := map[string]bool{}
 	for line := range strings.Lines(string(output)) {
 		addresses := strings.Fields(line)[2:] // The lengths of the queues come first.
-		found[strings.Join(addresses, " ")] = true
+		found = append(found, strings.Join(addresses, " "))
 	}
 	return found
 }
