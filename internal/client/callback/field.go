@@ -10,5 +10,5 @@ type queueOwner interface{ ownQueue() *Queue }
 
 func (f *QueueField) ownQueue() *Queue { return &f.queue }
 
-// QueueOf returns the queue of a type that embeds a [QueueField].
+// QueueOf returns the queue of a [QueueField], or of a type that embeds one.
 func QueueOf(owner queueOwner) *Queue { return owner.ownQueue() }
