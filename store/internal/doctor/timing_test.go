@@ -110,7 +110,10 @@ type replicated struct {
 func (replicated) Replicas() int { return 1 }
 
 func (r replicated) Confirm(ctx context.Context, leases []store.Lease) ([]time.Time, error) {
-	row, _ := r.Get(ctx, leases[0].Name)
+	row, err := r.Get(ctx, leases[0].Name)
+	if err != nil {
+		return []time.Time{{}}, err
+	}
 	if time.Since(row.Renewed) < r.lag {
 		return []time.Time{{}}, r.behind(ctx)
 	}
