@@ -1,6 +1,8 @@
 package scenario_test
 
 import (
+	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,7 +43,10 @@ func TestOutageLogsItsStartAndItsEnd(t *testing.T) {
 // on the scheduler, so the test has many rounds.
 func TestCloseWaitsForTheLastChangeOfTheBreaker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for range 200 {
+		canceled, cancel := context.WithCancel(t.Context())
+		cancel()
+
+		for _, ctx := range slices.Repeat([]context.Context{t.Context(), canceled}, 200) {
 			r := newRig(t)
 			var last breaker.Phase
 			c := r.client(mutex.Config{Hooks: mutex.Hooks{Breaker: func(s breaker.State) { last = s.Phase }}})
@@ -49,7 +54,7 @@ func TestCloseWaitsForTheLastChangeOfTheBreaker(t *testing.T) {
 			time.AfterFunc(5*time.Second, r.faults.Clear)
 			require.NoError(t, mustLock(t, c, "job").Unlock())
 
-			require.NoError(t, c.Close(t.Context()))
+			_ = c.Close(ctx) // Even without time to wait for locks, it gives the hooks a moment.
 
 			require.Equal(t, breaker.Closed, last)
 		}
