@@ -195,6 +195,8 @@ func (row lossyRow) check(t *testing.T, r route, dsn string) {
 	}
 
 	require.NotEmpty(t, r.sockets(t, "dst"))
+	mustReuse := row.server.keepsIdle && row.fault.name == "outage" && row.activity == "idle"
+	neverLocked := []string{"Holder", "Health", "TryLock"} // A lock can start a sweep that runs into the next outage.
 	for range row.fault.times {
 		row.fault.cause(r)
 		time.Sleep(recoveryLimit)
@@ -205,15 +207,17 @@ func (row lossyRow) check(t *testing.T, r route, dsn string) {
 		for _, g := range held {
 			assert.Equal(t, row.fault.losesLock, awaitRenewal(g) != nil, "lost: %v", g.Err())
 		}
+
+		if mustReuse {
+			for _, method := range neverLocked {
+				require.NotEmpty(t, connections[method])
+				assert.Subset(t, r.sockets(t, "dst"), connections[method], "%s must keep its idle connection", method)
+			}
+		}
+		neverLocked = []string{"Holder", "Health"}
 	}
 
-	if row.server.keepsIdle && row.fault.name == "outage" && row.activity == "idle" {
-		// The other clients have taken a lock, which can start a sweep that runs into an outage.
-		for _, method := range []string{"Holder", "Health"} {
-			require.NotEmpty(t, connections[method])
-			assert.Subset(t, r.sockets(t, "dst"), connections[method], "%s must keep its idle connection", method)
-		}
-
+	if mustReuse {
 		// During a request, the kernel must still give up before the call's own timeout, or a failover would be slow.
 		restore := r.dropPackets()
 		defer restore()
