@@ -91,7 +91,7 @@ const (
 //
 // The test runs itself again in a private network, and there once more for each row, because a row pauses its process.
 func TestPacketLoss(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	if os.Getenv(outerNamespacesVar) == "" {
 		runInPrivateNetwork(t)
 		return

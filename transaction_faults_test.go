@@ -94,7 +94,7 @@ func statusOf(t *testing.T, err error) int {
 
 func TestDatabaseThatIsDownAtBeginGives503(t *testing.T) {
 	t.Parallel()
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	for _, driver := range []string{"pgx", "mysql", "sqlserver"} {
 		t.Run(driver, func(t *testing.T) {
 			s := startService(t, driver)
@@ -147,7 +147,7 @@ func TestRefusedLoginAtBeginGives503OnlyInAnOutage(t *testing.T) {
 	} {
 		t.Run(driver, func(t *testing.T) {
 			if driver != "sqlserver" {
-				pace.Once(t)
+				pace.SkipUnlessExhaustive(t)
 			}
 			s := startService(t, driver)
 			db := emptydb.Open(t)
@@ -165,7 +165,7 @@ func TestRefusedLoginAtBeginGives503OnlyInAnOutage(t *testing.T) {
 
 func TestLoginThatPostgreSQLRefusesAtBegin(t *testing.T) {
 	t.Parallel()
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	s := startService(t, "pgx")
 	_, err := s.db.ExecContext(t.Context(), "CREATE ROLE crowded LOGIN CONNECTION LIMIT 0")
 	require.NoError(t, err)
@@ -183,7 +183,7 @@ func TestLoginThatPostgreSQLRefusesAtBegin(t *testing.T) {
 // Package mssql has this test for SQL Server, where the transaction cannot be ended.
 func TestOpenRowsAreNamedAndRolledBack(t *testing.T) {
 	t.Parallel()
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	const query = "SELECT 1 UNION SELECT 2 UNION SELECT 3"
 	for _, driver := range []string{"pgx", "mysql"} {
 		t.Run(driver, func(t *testing.T) {

@@ -62,7 +62,7 @@ func TestDoTxSkipsDeadIdleConnections(t *testing.T) {
 			return u.Host, u.String()
 		},
 		"mysql": func(t *testing.T) (string, string) {
-			pace.Once(t)
+			pace.SkipUnlessExhaustive(t)
 			server := mysqltest.Shared(t)
 			return server.Address(), mysqltest.DSN(server.Address(), server.Database(t)) + "?checkConnLiveness=false" // as on Windows
 		},
@@ -103,7 +103,7 @@ func TestDoTxSkipsDeadIdleConnections(t *testing.T) {
 
 func TestDoTxOfPgxSkipsDeadIdleConnections(t *testing.T) {
 	t.Parallel()
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	server := pgtest.Start(t)
 	network, dsn := behindProxy(t, server.Address(), server.DSN())
 	config, err := pgxpool.ParseConfig(dsn)

@@ -81,7 +81,7 @@ func repeat(tb testing.TB, n int, call func() error) {
 }
 
 func TestRoundTrips(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	for _, kind := range meteredServers {
 		t.Run(kind.name, func(t *testing.T) {
 			m := kind.start(t).behindProxy(t)

@@ -69,7 +69,7 @@ var confirmations = []struct {
 }
 
 func TestConfirmations(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	for _, v := range confirmations {
 		t.Run(string(v.flaw), func(t *testing.T) {
 			huntFor(t, v.flaw, v.caught, func(seed uint64) (history.History, profile, limits) {

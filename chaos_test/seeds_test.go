@@ -15,7 +15,7 @@ const searchLimit = 1000
 // seedCount returns the number of seeds that always run. That is the number that the flag -chaos.seeds asks for.
 // Without the flag it is the flag's default in a full run, and three otherwise.
 func seedCount() int {
-	n := pace.Scale(*seedsFlag, 3)
+	n := pace.ExhaustiveOrQuick(*seedsFlag, 3)
 	flag.Visit(func(f *flag.Flag) {
 		if f.Name == "chaos.seeds" {
 			n = *seedsFlag

@@ -53,14 +53,14 @@ type realRun struct {
 // TestFaultsOnSQLServer disturbs the connections and statements of one simulated server, through Microsoft's driver.
 func TestFaultsOnSQLServer(t *testing.T) {
 	t.Parallel() // with the other tests in real time, because they mostly wait
-	runInRealTime(t, onSingleServer, pace.Scale(2, 1), 4)
+	runInRealTime(t, onSingleServer, pace.ExhaustiveOrQuick(2, 1), 4)
 }
 
 // TestFailoverAndReplicaLagOnSQLServer does the same to a simulated availability group, whose secondaries lag and
 // whose primary changes.
 func TestFailoverAndReplicaLagOnSQLServer(t *testing.T) {
 	t.Parallel()
-	runInRealTime(t, onAvailabilityGroup, pace.Scale(2, 1), 4)
+	runInRealTime(t, onAvailabilityGroup, pace.ExhaustiveOrQuick(2, 1), 4)
 }
 
 // requireBatched checks that grants and releases have been sent in batched statements.

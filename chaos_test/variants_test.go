@@ -48,7 +48,7 @@ const (
 )
 
 func TestVariants(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	t.Run("none", func(t *testing.T) {
 		for seed := range uint64(right) {
 			h, p, l := flawedRun(t, "", 0.1+float64(seed%3), seed)

@@ -307,7 +307,7 @@ func TestPlanKeepsItsPromisesWhateverHappens(t *testing.T) {
 }
 
 func TestPlanBoundsTheRounds(t *testing.T) {
-	for seed := range pace.Scale[uint64](20, 5) {
+	for seed := range pace.ExhaustiveOrQuick[uint64](20, 5) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			m := newModel(t, seed)
 			m.stable = true

@@ -70,7 +70,7 @@ func TestNothingIsLeft(t *testing.T) {
 			round(t, r, c)
 			synctest.Wait()
 			before := goroutines.Bubble()
-			for range pace.Scale(1000, 200) {
+			for range pace.ExhaustiveOrQuick(1000, 200) {
 				round(t, r, c)
 			}
 			r.settle(c)

@@ -139,7 +139,7 @@ func TestSlowStore(t *testing.T) {
 			timing := c.cfg.timing(c.cfg.TTL)
 			st.trip = min(timing.trust()/7, 9*time.Second) - time.Millisecond
 			g := mustLock(t, c, "job")
-			for range pace.Scale(50, 10) {
+			for range pace.ExhaustiveOrQuick(50, 10) {
 				time.Sleep(timing.ttl)
 				require.NoError(t, g.Err())
 			}

@@ -15,7 +15,7 @@ import (
 )
 
 func TestOnAvailabilityGroup(t *testing.T) {
-	sample := pace.Size(7, len(faults)) // A short run has one cell in this many, from every row and every column.
+	sample := pace.UsualOrShort(7, len(faults)) // A short run has one cell in this many, from every row and every column.
 	for row, w := range ways {
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
@@ -25,7 +25,7 @@ func TestOnAvailabilityGroup(t *testing.T) {
 						t.Skip("does not apply: ", reason)
 					}
 					if (row+column)%sample != 0 {
-						pace.Once(t)
+						pace.SkipUnlessExhaustive(t)
 					}
 					synctest.Test(t, func(t *testing.T) { runCell(t, openGroup(t), w, f) })
 				})
@@ -35,7 +35,7 @@ func TestOnAvailabilityGroup(t *testing.T) {
 }
 
 func TestOnRealDatabases(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	for name, open := range map[string]func(*testing.T) *database{"PostgreSQL": openPostgres, "MySQL": openMySQL, "SQLite": openSQLite} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

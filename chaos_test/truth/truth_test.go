@@ -48,7 +48,7 @@ func seeds(usual uint64) (all []uint64) {
 
 func TestInFakeTime(t *testing.T) {
 	t.Parallel() // with the real servers
-	usual, full := pace.Scale[uint64](400, 30), pace.Full() && !testing.Short()
+	usual, full := pace.ExhaustiveOrQuick[uint64](400, 30), pace.Full() && !testing.Short()
 	tested := tally{}
 	for _, seed := range seeds(usual) {
 		var r *run
@@ -75,7 +75,7 @@ const batch = 10
 // onServers runs seeds in batches. All seeds of a batch see the same failover.
 func onServers(t *testing.T, open func(t *testing.T, nodes int) site) {
 	if *seedsFlag == 0 {
-		pace.Once(t)
+		pace.SkipUnlessExhaustive(t)
 	}
 	t.Parallel()
 	for name, nodes := range map[string]int{"one": 1, "failover": 2} {

@@ -36,7 +36,7 @@ var setups = []struct {
 }
 
 func TestDoctorAgreesWithALock(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	t.Parallel()
 	for _, c := range setups {
 		t.Run(c.name, func(t *testing.T) {

@@ -39,7 +39,7 @@ import (
 // TestHandlesAcrossProcesses runs the three recipes of the manual, with a new process for each step.
 func TestHandlesAcrossProcesses(t *testing.T) {
 	t.Parallel()
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	for database, open := range map[string]func(*testing.T) (dsn string, db *sql.DB, table string){
 		"SQLite": func(t *testing.T) (string, *sql.DB, string) {
 			return "sqlite:" + filepath.Join(t.TempDir(), "leases.db"), nil, ""

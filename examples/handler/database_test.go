@@ -19,7 +19,7 @@ import (
 )
 
 func TestEveryDatabase(t *testing.T) {
-	pace.Once(t) // It starts servers.
+	pace.SkipUnlessExhaustive(t) // It starts servers.
 	for name, start := range map[string]func(*testing.T) string{
 		"SQLite":     func(t *testing.T) string { return "sqlite:" + filepath.Join(t.TempDir(), "bank.db") },
 		"SQL Server": func(t *testing.T) string { return simtest.Run(t, mssqlsim.Options{}).DSN() },

@@ -185,7 +185,7 @@ func (s *service) finish(t *testing.T) (payments int) {
 }
 
 func TestFaultsDoNotPayTwice(t *testing.T) {
-	pace.Once(t) // It starts servers.
+	pace.SkipUnlessExhaustive(t) // It starts servers.
 	for name, p := range products {
 		t.Run(name+"/slow statement", func(t *testing.T) {
 			s := p.startService(t, mutex.Config{})
@@ -233,7 +233,7 @@ func TestFaultsDoNotPayTwice(t *testing.T) {
 
 // This control shows that the test above can see a second payment.
 func TestHandlerWithoutDoTxPaysTwice(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	s := products["MySQL"].startService(t, mutex.Config{})
 	s.beginPayment(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		_ = mutex.Do(r.Context(), "account/42", func(ctx context.Context) error {

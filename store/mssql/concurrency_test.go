@@ -42,7 +42,7 @@ func crowd(t *testing.T, sim *mssqlsim.Server, n int) []*mssql.Store {
 // TestRaces lets many sessions request one name at the same time.
 func TestRaces(t *testing.T) {
 	t.Parallel()
-	racers := pace.Size(64, 16)
+	racers := pace.UsualOrShort(64, 16)
 	race := func(t *testing.T, stores []*mssql.Store, name string, ttl time.Duration) store.Claim {
 		t.Helper()
 		var wait sync.WaitGroup
@@ -80,7 +80,7 @@ func TestRaces(t *testing.T) {
 			sim := server(t)
 			sim.Node.SetRCSI(rcsi)
 			stores := crowd(t, sim, 4)
-			for round := range pace.Scale(15, 3) {
+			for round := range pace.ExhaustiveOrQuick(15, 3) {
 				race(t, stores, fmt.Sprint("job ", round), time.Hour)
 			}
 		})
@@ -89,7 +89,7 @@ func TestRaces(t *testing.T) {
 			sim.Node.SetRCSI(rcsi)
 			stores := crowd(t, sim, 4)
 			var before uint64
-			for range pace.Scale(15, 3) {
+			for range pace.ExhaustiveOrQuick(15, 3) {
 				winner := race(t, stores, "job", time.Minute)
 				again := grant(t, stores[0], winner)
 				assert.Greater(t, again.Token, before)

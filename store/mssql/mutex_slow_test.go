@@ -47,7 +47,7 @@ func TestSlowServer(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(*slowSeeds) {
 		for _, ttl := range []time.Duration{15 * time.Second, 30 * time.Second} {
-			for _, n := range []int{20, pace.Scale(500, 60)} {
+			for _, n := range []int{20, pace.ExhaustiveOrQuick(500, 60)} {
 				bubble(t, fmt.Sprintf("seed %d, %d locks with a TTL of %v", seed, n, ttl), func(t *testing.T) {
 					locks := &slowLocks{
 						sim: server(t), held: make([]*mutex.Guard, n),

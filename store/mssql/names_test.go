@@ -24,7 +24,7 @@ func TestIdentifiers(t *testing.T) {
 		"lease", "Order", "a b", "x]; DROP TABLE dbo.Canary;--", "le'ase", "lease.Leases", "[lease]", "日本", "{table}", "{mine}", "a]]b", "''",
 		strings.Repeat("x", 128), strings.Repeat("🔒", 64),
 	}
-	for _, name := range pace.Size(names, names[3:5]) {
+	for _, name := range pace.UsualOrShort(names, names[3:5]) {
 		for what, cfg := range map[string]mssql.Config{"schema": {Schema: name}, "table": {Table: name}} {
 			bubble(t, what+" "+name, func(t *testing.T) {
 				sim := server(t)

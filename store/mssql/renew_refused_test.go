@@ -31,7 +31,7 @@ func TestLocksSurviveARefusedBatchOfRenewals(t *testing.T) {
 			sim := server(t)
 			locks := client(t, ready(t, sim), mutex.Config{})
 			var held []*guard.Guard
-			for i := range pace.Size(500, 20) {
+			for i := range pace.UsualOrShort(500, 20) {
 				g, err := locks.Lock(t.Context(), fmt.Sprint("job/", i))
 				require.NoError(t, err)
 				defer g.Unlock()

@@ -178,7 +178,7 @@ func TestCreation(t *testing.T) {
 		for range 10 {
 			stores = append(stores, open(t, sim))
 		}
-		for round := range pace.Size(20, 3) {
+		for round := range pace.UsualOrShort(20, 3) {
 			var wait sync.WaitGroup
 			for _, st := range stores {
 				wait.Go(func() { assert.NoError(t, st.EnsureSchema(t.Context()), "round %d", round) })

@@ -263,7 +263,7 @@ func TestHandOverTakesATwentiethOfTheHold(t *testing.T) {
 }
 
 func TestManyAwaitedNamesAreBatched(t *testing.T) {
-	n := pace.Size(200, 50)
+	n := pace.UsualOrShort(200, 50)
 	for _, processes := range []int{1, 2} { // one of two is not next
 		if processes > 1 && !pace.Full() {
 			continue

@@ -76,8 +76,8 @@ func conform(t *testing.T, prepare func(*mysql.Store)) {
 		},
 		OpenReplicated: replicated,
 		StepClock:      step, Elapse: step, Exact: true, Granularity: time.Microsecond,
-		PageSize: pace.Scale(store.MaxBatch, 20), // two real pages take ten seconds
-		Rounds:   pace.Scale(5, 2), Surveys: true,
+		PageSize: pace.ExhaustiveOrQuick(store.MaxBatch, 20), // two real pages take ten seconds
+		Rounds:   pace.ExhaustiveOrQuick(5, 2), Surveys: true,
 	})
 }
 

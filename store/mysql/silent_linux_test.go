@@ -16,7 +16,7 @@ import (
 
 func TestSilentConnectionIsRecognized(t *testing.T) {
 	t.Parallel()
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	server := mysqltest.Shared(t)
 	at, err := parseAddress(mysqltest.URL(server.Address(), server.Database(t)), "", nil)
 	require.NoError(t, err)

@@ -47,13 +47,13 @@ func TestSituations(t *testing.T) {
 }
 
 func TestFleet(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	t.Parallel()
 	newFleet(t).Test(t, situations.Pool{})
 }
 
 func TestRecovery(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	t.Parallel()
 	for _, cell := range situations.Selection() {
 		if cell.Pool.Borrowed {

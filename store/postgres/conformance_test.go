@@ -128,7 +128,7 @@ func TestConformance(t *testing.T) {
 	t.Run("stopped clock", func(t *testing.T) {
 		t.Parallel()
 		dsn := pgtest.Shared(t)
-		conforms(t, storetest.Harness{Surveys: true, Rounds: pace.Scale(5, 2), Exact: true, OpenReplicated: replicated}, dsn, func(t *testing.T) home { return stopped(t, dsn) })
+		conforms(t, storetest.Harness{Surveys: true, Rounds: pace.ExhaustiveOrQuick(5, 2), Exact: true, OpenReplicated: replicated}, dsn, func(t *testing.T) home { return stopped(t, dsn) })
 
 		h := stopped(t, dsn)
 		h.cfg.Replicas = []string{dsn}

@@ -96,7 +96,7 @@ func TestCallsShareTheLastConnectionWhileLoginsAreRefused(t *testing.T) {
 }
 
 func TestRenewalsSurviveFailedLoginsAndDeadConnections(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	t.Parallel()
 	server := pgtest.Start(t)
 	ready(t, server.DSN(), postgres.Config{})

@@ -16,7 +16,7 @@ import (
 
 func TestOnlyARenewalUsesASilentConnection(t *testing.T) {
 	t.Parallel()
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	s, err := Open(pgtest.Shared(t), Config{})
 	require.NoError(t, err)
 	defer s.Close()

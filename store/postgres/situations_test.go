@@ -37,13 +37,13 @@ func TestSituations(t *testing.T) {
 }
 
 func TestFleet(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	t.Parallel()
 	newFleet(t).Test(t, situations.Pool{})
 }
 
 func TestRecovery(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	t.Parallel()
 	for _, cell := range append(situations.Selection(), situations.DefaultPgxPool()) {
 		t.Run(cell.String(), func(t *testing.T) {

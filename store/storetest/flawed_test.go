@@ -26,7 +26,7 @@ const flawVariable = "LEASEHOLD_STORETEST_FLAW"
 
 // TestSuiteCatchesFlaws checks the suite: each flaw must make it fail, and for the right reason.
 func TestSuiteCatchesFlaws(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	for _, f := range flaws() {
 		t.Run(f.name, func(t *testing.T) {
 			t.Parallel()

@@ -16,22 +16,26 @@ func Overlap() { _ = flag.Set("test.parallel", "6") }
 // depend on the flag -run, so a failed test that is run again by itself is still the same test.
 func Full() bool { return os.Getenv("LEASEHOLD_LONG_TESTS") != "" }
 
-// Size returns short if the flag -short is set, and usual otherwise. CI sets that flag together with the race detector,
-// which makes tests ten times as slow.
-func Size[T any](usual, short T) T {
+// exhaustive reports whether [Full] is true and the flag -short is not set. CI makes one such run, without the race
+// detector.
+func exhaustive() bool { return Full() && !testing.Short() }
+
+// UsualOrShort returns short if the flag -short is set, and usual otherwise. CI sets that flag together with the race
+// detector, which makes tests ten times as slow.
+func UsualOrShort[T any](usual, short T) T {
 	if testing.Short() {
 		return short
 	}
 	return usual
 }
 
-// Scale returns full if [Full] is true and the flag -short is not set, and small otherwise. It is for numbers of seeds
-// and rounds, so that CI runs all of them once and only a few again under the race detector.
-func Scale[T any](full, small T) T {
-	if Full() && !testing.Short() {
-		return full
+// ExhaustiveOrQuick returns all in an exhaustive run, and few otherwise. It is for numbers of seeds and rounds, so that
+// CI runs all of them once and only a few again under the race detector.
+func ExhaustiveOrQuick[T any](all, few T) T {
+	if exhaustive() {
+		return all
 	}
-	return small
+	return few
 }
 
 // Long skips a slow test unless [Full] is true.
@@ -42,12 +46,11 @@ func Long(t *testing.T) {
 	}
 }
 
-// Once is like [Long], but also skips the test if the flag -short is set. CI therefore runs the test only once, without
-// the race detector.
-func Once(t *testing.T) {
+// SkipUnlessExhaustive is like [Long], but also skips the test if the flag -short is set.
+func SkipUnlessExhaustive(t *testing.T) {
 	t.Helper()
 	Long(t)
-	if testing.Short() {
+	if !exhaustive() {
 		t.Skip("too slow for -short")
 	}
 }

@@ -67,7 +67,7 @@ func (f Fleet) Test(t *testing.T, pool Pool) {
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, holder.Close(context.Background())) })
 	r := &fleetRun{Fleet: f, t: t, clients: []*mutex.Client{holder}}
-	for len(r.clients) < pace.Scale(40, 8) {
+	for len(r.clients) < pace.ExhaustiveOrQuick(40, 8) {
 		r.clients = append(r.clients, newClient(t, f.Open(pool)))
 	}
 	held, err := holder.Lock(t.Context(), "held")

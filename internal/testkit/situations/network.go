@@ -81,7 +81,7 @@ func serverStartsLate(t *testing.T, site Site) {
 func serverResumes(t *testing.T, site Site) {
 	pause := time.Minute // longer than any driver waits for a login
 	if !site.FakeTime {
-		pace.Once(t)
+		pace.SkipUnlessExhaustive(t)
 		pause = 16 * time.Second // longer than the drivers of the real servers wait
 	}
 	st, network := site.OpenRemote()

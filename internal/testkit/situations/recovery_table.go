@@ -75,7 +75,7 @@ func Table() []Cell {
 	for _, f := range outages {
 		cells = append(cells, Cell{f, short, far, quiet, minimumPool}, Cell{f, survivable, far, quiet, minimumPool})
 	}
-	return pace.Scale(cells, Selection())
+	return pace.ExhaustiveOrQuick(cells, Selection())
 }
 
 // Selection returns a cell for each way in which a store is known to be able to fail. These also run on real servers.

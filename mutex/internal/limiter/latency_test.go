@@ -37,7 +37,7 @@ func TestBurstThatFitsItsTimeIsServed(t *testing.T) {
 }
 
 func TestStallWithinTheCallersTimeCostsNobody(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	for _, latency := range []time.Duration{ms / 5, 50 * ms} {
 		simulate(t, fmt.Sprint(latency, " away"), fast(latency, 0), func(s *service) {
 			for _, d := range []time.Duration{0, 300 * ms, 1200 * ms, 1500 * ms} {
@@ -58,7 +58,7 @@ func TestEverybodyIsServedSoonAfterAnOutage(t *testing.T) {
 }
 
 func TestClientAdaptsWithinAMinuteWhenTheLatencyRises(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	for name, test := range map[string]struct {
 		before      profile
 		latency     time.Duration
@@ -110,7 +110,7 @@ func TestFixedLimitServesCallersWhateverTheLatency(t *testing.T) {
 		s.expectPercent(99, s.offer(100, 11*second, waitsASecond))
 	})
 	simulateWith(t, "it rises to 800 ms within 6 s", fast(2*ms, 0), cfg, func(s *service) {
-		pace.Once(s.T)
+		pace.SkipUnlessExhaustive(s.T)
 		s.running.Go(func() {
 			for latency := 2 * ms; latency <= 800*ms; latency += 2 * ms {
 				s.become(fast(latency, 0))
@@ -120,7 +120,7 @@ func TestFixedLimitServesCallersWhateverTheLatency(t *testing.T) {
 		s.expectPercent(99, s.offer(100, 14*second, waitsASecond))
 	})
 	simulateWith(t, "it varies up to 1.5 s", fast(5*ms, 1495*ms), cfg, func(s *service) {
-		pace.Once(s.T)
+		pace.SkipUnlessExhaustive(s.T)
 		s.expectPercent(99, s.offer(100, 14*second, caller{deadline: 5 * second}))
 	})
 	simulateWith(t, "it varies up to 300 ms before a burst", fast(5*ms, 295*ms), cfg, func(s *service) {

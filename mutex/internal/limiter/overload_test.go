@@ -35,7 +35,7 @@ func TestOverloadedDatabaseKeepsServing(t *testing.T) {
 }
 
 func TestOverloadOfEveryKind(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	simulate(t, "WithWait", small, overload(waitsASecond, 70))
 	simulate(t, "short deadlines", small, overload(caller{deadline: 150 * ms}, 60))
 	simulate(t, "long work", smallUnbatched, overload(caller{deadline: second, work: 400 * ms}, 95))
@@ -81,7 +81,7 @@ func TestOverloadOfEveryKind(t *testing.T) {
 // Each client sees the queue that the others cause. If they took it for the network, they would make it longer with each
 // measurement of the baseline, until every response came too late.
 func TestClientsThatShareAnOverloadedDatabaseKeepItBusy(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	for clients, p := range map[int]profile{4: smallUnbatched, 20: small} {
 		simulate(t, fmt.Sprint(clients, " clients"), p, func(s *service) {
 			for range clients - 1 {
@@ -109,7 +109,7 @@ func TestBurstsAfterAnOverloadAreServed(t *testing.T) {
 // A distant database gets a flood of requests before any response can warn the client. Their cleanups keep it busy for
 // many seconds more, and further requests would only be granted too late again.
 func TestFloodedDatabaseRecovers(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	for _, before := range []int{0, 10} {
 		simulate(t, fmt.Sprint("after ", before, " callers per second"), profile{capacity: capacity, latency: 200 * ms, unbatched: true}, func(s *service) {
 			s.flooded = true

@@ -39,7 +39,7 @@ func TestHandlersDoNotStarveAJob(t *testing.T) {
 	})
 	for _, deadline := range []time.Duration{100 * ms, 500 * ms, second} {
 		simulate(t, fmt.Sprint("they have ", deadline, " for a fast, distant database"), profile{capacity: 20_000, latency: 200 * ms}, func(s *service) {
-			pace.Once(s.T)
+			pace.SkipUnlessExhaustive(s.T)
 			s.offer(10, second, patient)
 			s.meanwhile(20, 30*second, caller{deadline: deadline})
 			time.Sleep(2 * second)
@@ -70,7 +70,7 @@ func TestRequestThatHasWaitedInTheLimiterIsNoPoll(t *testing.T) {
 }
 
 func TestOverloadStarvesNobody(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	for name, test := range map[string]func(*service){
 		"callers without a deadline": func(s *service) {
 			s.expectWithin(2*second, s.burst(5, patient.of("report")))

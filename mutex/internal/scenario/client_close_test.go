@@ -258,7 +258,7 @@ func TestManyGuards(t *testing.T) {
 	bubble(t, "a short lease does not increase the renewals of long ones", func(t *testing.T) {
 		r := newRig(t)
 		c := r.client(Config{TTL: 30 * time.Second})
-		for n := range pace.Scale(3000, 600) { // more than one batch
+		for n := range pace.ExhaustiveOrQuick(3000, 600) { // more than one batch
 			mustKeep(t, mustLock(t, c, nth(n)))
 		}
 		short := mustLock(t, c, "short", WithTTL(200*time.Millisecond))

@@ -183,7 +183,7 @@ func TestLockContexts(t *testing.T) {
 	bubble(t, "Lock returns either a guard or an error", func(t *testing.T) {
 		r := newRig(t)
 		c := r.client(three())
-		for range pace.Scale(5000, 500) {
+		for range pace.ExhaustiveOrQuick(5000, 500) {
 			r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Delay: 10 * time.Millisecond})
 			ctx, cancel := context.WithCancel(t.Context())
 			stop := time.AfterFunc(rand.N(20*time.Millisecond), cancel)

@@ -25,7 +25,7 @@ import (
 // the number of calls must stay bounded. When the faults are over, nobody may starve, and no free name may go
 // unnoticed.
 func TestRandomHistoriesServeEverybody(t *testing.T) {
-	for seed := range pace.Scale[uint64](30, 2) { // one seed for each number of readers
+	for seed := range pace.ExhaustiveOrQuick[uint64](30, 2) { // one seed for each number of readers
 		bubble(t, fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			h := mixedUse{holds: map[*hold]bool{}, waits: map[*wish]bool{}, readers: []int{2, 17}[seed%2]}
 			h.t, h.mem, h.start, h.rng = t, memory.New(), time.Now(), rand.New(rand.NewPCG(seed, 1))

@@ -23,7 +23,7 @@ import (
 // TestRandomFaults lets nine callers in three processes compete for one lock, with random options, while calls to the
 // store fail, hang and lose their responses. The time is fake, so every outcome is checked exactly.
 func TestRandomFaults(t *testing.T) {
-	for seed := range pace.Scale[uint64](20, 5) {
+	for seed := range pace.ExhaustiveOrQuick[uint64](20, 5) {
 		bubble(t, fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			c := competition{t: t, mem: memory.New(), start: time.Now(), rng: rand.New(rand.NewPCG(seed, 0))}
 			c.run()

@@ -171,7 +171,7 @@ func TestRenewalsWithDivergingReplicas(t *testing.T) {
 		a := r.client(Config{TTL: 30 * time.Second, Renew: 300 * time.Millisecond})
 		g := mustLock(t, a, "job")
 		r.set(func() { r.lag = 18 * time.Second })
-		time.Sleep(pace.Scale(5*time.Minute, 90*time.Second))
+		time.Sleep(pace.ExhaustiveOrQuick(5*time.Minute, 90*time.Second))
 		require.NoError(t, g.Err())
 		require.NoError(t, g.Unlock())
 	})

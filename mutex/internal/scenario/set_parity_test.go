@@ -28,7 +28,7 @@ func TestSetsBehaveAsNamesDo(t *testing.T) {
 	run("Breaker", TestBreaker, TestBreakerDuringAnOutage, TestBreakerReportsItsState)
 	run("HangingStore", TestHangingStore)
 	t.Run("Waiting", func(t *testing.T) {
-		pace.Once(t)
+		pace.SkipUnlessExhaustive(t)
 		TestWaiting(t)
 		TestWaitersThatLeave(t)
 		TestWaitingBetweenProcesses(t)

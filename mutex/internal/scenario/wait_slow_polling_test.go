@@ -61,7 +61,7 @@ func TestStandbyPollsSlowlyAndKeepsItsTurn(t *testing.T) {
 		{2, nil, 16 + 61, time.Second},
 		{20, nil, 16 + 61, time.Second},
 	} {
-		for seed := range pace.Scale[uint64](3, 1) {
+		for seed := range pace.ExhaustiveOrQuick[uint64](3, 1) {
 			t.Run(fmt.Sprintf("%d slots, deaf %v, seed %d", c.slots, c.listen != nil, seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					random, mem := rand.New(rand.NewPCG(seed, 0)), memory.New()

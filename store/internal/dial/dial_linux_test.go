@@ -38,7 +38,7 @@ func TestDialer(t *testing.T) {
 }
 
 func TestKeepalivesTellAVanishedServerFromASlowOne(t *testing.T) {
-	pace.Once(t)
+	pace.SkipUnlessExhaustive(t)
 	config := net.ListenConfig{KeepAlive: -1}
 	config.SetMultipathTCP(false) // such a socket takes no filter
 	listener, err := config.Listen(t.Context(), "tcp", "127.0.0.1:0")
