@@ -20,8 +20,8 @@ var usersOf = map[string][]string{
 }
 
 // A service links and downloads only the driver of its store. Test files count too, because `go mod tidy` records the
-// dependencies of the tests of every package that a program links. A test that needs another driver belongs in the
-// module's root package.
+// dependencies of the tests of every package that a program links. A test that needs another driver belongs in
+// internal/integration.
 func TestPackagesNeedOnlyTheirOwnDriver(t *testing.T) {
 	byPath := map[string]pkg{}
 	for _, p := range packages(t) {
