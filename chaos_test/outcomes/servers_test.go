@@ -1,4 +1,4 @@
-package truth
+package outcomes
 
 import (
 	"context"
@@ -79,7 +79,7 @@ func openMySQL(t *testing.T, count int) site {
 		cfg.Replicas = []string{mysqltest.URL(nodes[0].Address(), database), mysqltest.URL(nodes[1].Address(), database)}
 	}
 	var primary atomic.Int64
-	network := fmt.Sprintf("truth%p", &primary) // like a host name that a failover moves
+	network := fmt.Sprintf("outcomes%p", &primary) // like a host name that a failover moves
 	mysqldriver.RegisterDialContext(network, func(ctx context.Context, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", nodes[primary.Load()].Address())
 	})

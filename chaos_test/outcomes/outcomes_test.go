@@ -1,11 +1,11 @@
-// Package truth checks that what the library reports is what has really happened.
+// Package outcomes checks that what the library reports is what has really happened.
 //
 // Each seed generates a small service that uses many features at once: three workers that take locks, run transactions,
 // serve HTTP requests and run a scheduled job, and an operator who pauses the job and breaks locks. The seed also
 // generates the faults that hit them, such as lost responses, restarts and a failover. Every call and every statement
 // is recorded, and the records are compared at the end. For example, if DoTx returned nil, its entry must be in the
-// ledger table. promises_test.go has all comparisons.
-package truth
+// ledger table. comparisons_test.go has all comparisons.
+package outcomes
 
 import (
 	"flag"
@@ -121,7 +121,7 @@ func (r *run) report(t *testing.T, tested tally, first uint64, count int) {
 			fmt.Fprintf(&text, "\n\t%s", r.describe(l.other))
 		}
 	}
-	t.Errorf("seed %d:%s\n\n%s\n\nto repeat it: go test ./chaos_test/truth -run '%s' -chaos.seed %d -chaos.seeds %d -count 10",
+	t.Errorf("seed %d:%s\n\n%s\n\nto repeat it: go test ./chaos_test/outcomes -run '%s' -chaos.seed %d -chaos.seeds %d -count 10",
 		r.seed, &text, r.story(r.lies[0].call), t.Name(), first, count)
 }
 

@@ -1,9 +1,9 @@
-// Package promises holds every way to hold a lock to the promises of Lock.
+// Package faultmatrix checks that every way to hold a lock keeps the promises of Lock under every fault.
 //
 // The suite is a table whose rows are the [ways], and whose columns are the [faults]. A cell runs one [trial] for each
 // request that its way sends, and lets the fault begin at that request. Every trial has the same checks: one holder, a
 // true result, the documented timeout, and no row left behind.
-package promises
+package faultmatrix
 
 import (
 	"testing"
