@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -49,6 +50,44 @@ func TestOnlyAStatementThatHasChangedNothingIsSentAgain(t *testing.T) {
 
 			assert.Equal(t, test.works, !errors.Is(err, store.ErrUnavailable), err)
 			assert.Equal(t, test.sent, sent)
+		})
+	}
+}
+
+func TestRetryDoesNotUseWhatAnotherSessionHasPrepared(t *testing.T) {
+	unfit := errors.New("the session is unfit")
+	for name, first := range map[string]struct{ prepare, query error }{
+		"a dead connection":                 {query: driver.ErrBadConn},
+		"an unfit session":                  {query: unfit},
+		"a dead connection while preparing": {prepare: driver.ErrBadConn},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			attempts := 0
+			preparing := engine
+			preparing.Unusable = func(err error) bool { return errors.Is(err, unfit) }
+			preparing.NotApplied = preparing.Unusable
+			preparing.Shorten = func(_ context.Context, _ *sql.Conn, statement string, _ []any) (string, error) {
+				attempts++
+				if attempts == 1 && first.prepare != nil {
+					return "", first.prepare
+				}
+				return fmt.Sprint(statement, " in session ", attempts), nil
+			}
+
+			var executed []string
+			p := Open(&server{query: func(_ context.Context, text string) error {
+				if attempts == 1 {
+					return first.query
+				}
+				executed = append(executed, text)
+				return nil
+			}}, Config{Engine: preparing})
+			defer p.Close()
+
+			err := p.Query(t.Context(), Call{SQL: "renew", Frequent: true}, func() {}, Into())
+
+			assert.NoError(t, err)
+			assert.Equal(t, []string{"renew in session 2"}, executed)
 		})
 	}
 }
