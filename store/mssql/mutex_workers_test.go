@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -87,5 +88,46 @@ func TestParallelTransactionsDoNotStarveTheRenewal(t *testing.T) {
 				require.NoError(t, err)
 			})
 		}
+	}
+}
+
+func TestParallelTransactionsKeepALockOfManyRows(t *testing.T) {
+	t.Parallel()
+
+	// A fence takes half of the TTL, so a renewal has time to wait for one fence, but not for two.
+	const ttl, rows, roundTrip = 9 * time.Second, 50, 45 * time.Millisecond
+	var names []string
+	for i := range rows {
+		names = append(names, fmt.Sprint("account/", i))
+	}
+
+	for name, outerName := range map[string]string{"LockAll": "other", "a LockAll that joins a lock": names[0]} {
+		bubble(t, name, func(t *testing.T) {
+			sim := server(t)
+			locks := client(t, ready(t, sim), mutex.Config{TTL: ttl})
+			db := database(t, sim)
+			outer, err := locks.Lock(t.Context(), outerName)
+			require.NoError(t, err)
+			defer outer.Unlock()
+			all, err := locks.LockAll(outer.Context(), names, mutex.WithJoin())
+			require.NoError(t, err)
+			defer all.Unlock()
+
+			sim.Wire.Inject(tds.Fault{Place: tds.AtReply, Effect: tds.Delay(roundTrip)})
+			var workers errgroup.Group
+			for range 4 {
+				workers.Go(func() error {
+					tx, err := db.Begin()
+					if err != nil {
+						return err
+					}
+					return errors.Join(all[0].Fence(t.Context(), tx), tx.Commit())
+				})
+			}
+			err = workers.Wait()
+
+			require.NoError(t, all.Err())
+			require.NoError(t, err)
+		})
 	}
 }
