@@ -83,6 +83,11 @@ func TestOpenTransactionInABorrowedSession(t *testing.T) {
 		st := (&spoiler{Connector: connector, spoiled: math.MaxInt64}).borrow(t, mssql.Config{})
 		assert.ErrorContains(t, st.Grant(t.Context(), "app"), "open transaction")
 	})
+	t.Run("the error says what a test can use", func(t *testing.T) {
+		st := (&spoiler{Connector: connector, spoiled: math.MaxInt64}).borrow(t, mssql.Config{})
+		_, err := st.Acquire(t.Context(), claim("job", time.Hour))
+		assert.ErrorContains(t, err, "mutextest")
+	})
 	t.Run("calls that share a statement share its logins", func(t *testing.T) {
 		app := &spoiler{Connector: connector, spoiled: math.MaxInt64}
 		_, err := app.borrow(t, mssql.Config{}).Renew(t.Context(), []store.Claim{claim("a", time.Hour), claim("b", time.Hour)})
