@@ -90,3 +90,19 @@ func TestConnectionErrors(t *testing.T) {
 func classify(ctx context.Context, op string, sent, mayBeOutage bool, t table, err error) error {
 	return meaningOf(err).Classify(ctx, servererr.Failure{Op: op, Table: t.String(), Unclear: sent, MayBeOutage: mayBeOutage, Err: err})
 }
+
+func TestNetworkErrorInTheHandshakeIsAnOutage(t *testing.T) {
+	for cause, want := range map[string]servererr.Meaning{
+		"cannot read handshake packet: EOF":                    handshakeCut,
+		"cannot send handshake packet: write tcp: broken pipe": handshakeCut,
+		"EOF":                                handshakeCut,
+		"unexpected EOF":                     handshakeCut,
+		"read tcp: connection reset by peer": handshakeCut,
+		"cannot read handshake packet: read tcp: i/o timeout": {},
+	} {
+		err := errors.New("TLS Handshake failed: " + cause)
+		assert.True(t, refusedInOutage(err), cause)
+		assert.Equal(t, want, meaningOf(err), cause)
+	}
+	assert.Zero(t, meaningOf(io.EOF), "the remedy is only for the handshake")
+}
