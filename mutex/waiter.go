@@ -53,6 +53,9 @@ func (c *Client) newWaiter(ctx context.Context, o options, t timing) *waiter {
 	if o.parent != nil {
 		parent = o.parent
 		w.outer = slices.AppendSeq(w.outer, guard.Carried(parent))
+		w.ownParent = true
+	} else if len(w.outer) > 0 {
+		w.enclosing = w.outer[0]
 	}
 
 	// Put a context of our own between the user's and the guard's. Creating or canceling a context calls methods of its
