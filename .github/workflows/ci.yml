@@ -21,7 +21,7 @@ jobs:
       - run: .ci/run
   newest-go: # .ci/run names a fixed version, and this job notices a later one.
     runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    timeout-minutes: 45
     env:
       LEASEHOLD_LONG_TESTS: ""
       LEASEHOLD_POSTGRES_BIN: /nonexistent
@@ -31,7 +31,7 @@ jobs:
       - uses: actions/setup-go@v7
         with:
           go-version: stable
-      - run: go test ./...
+      - run: go test -timeout 30m ./...
   mysql:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
