@@ -118,7 +118,24 @@ func draw(title string, h history.History, found []check.Violation) *picture {
 	return p
 }
 
+// violationLabels says what has gone wrong if a checker reports a violation. Most checkers are named after the promise
+// that they check, so their names would say the opposite.
+var violationLabels = map[string]string{
+	check.OneHolder: "two holders",
+	check.Tokens:    "token did not grow",
+	check.Fencing:   "stale write",
+	check.Linear:    "not linearizable",
+	check.Free:      "still blocked",
+	check.Orphans:   "orphaned row",
+	check.Reused:    "reused owner ID",
+	check.Trust:     "canceled too late",
+}
+
 func (p *picture) violation(v check.Violation) {
+	if label, ok := violationLabels[v.Check]; ok {
+		v.Check = label
+	}
+
 	until := max(v.Until, v.At)
 	b := box{X: x(v.At), Y: axisHeight, W: x(until) - x(v.At), H: p.Height - axisHeight, Class: "violation", Name: v.Name, Free: true, Tip: v.String()}
 	b.Label = v.Check

@@ -47,5 +47,7 @@ func TestPage(t *testing.T) {
 	}
 	assert.Contains(t, page, `data-l="&lt;name&gt; · 42|42"`)
 	assert.Contains(t, page, "two held it")
+	assert.Contains(t, page, `data-l="two holders: 200ms"`)
+	assert.NotContains(t, page, check.OneHolder, "the page names the violation, and not the promise")
 	assert.NotContains(t, page, "ZgotmplZ", "html/template has blocked a value")
 }
