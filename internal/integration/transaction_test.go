@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
@@ -20,6 +21,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/mutex/mutextest"
+	"github.com/aaravsoft/leasehold/store"
 )
 
 // The tests in this file need drivers that the packages under test do not link. If they were in those packages, the
@@ -91,4 +93,24 @@ func TestKitFencesTransactionsOfPgx(t *testing.T) {
 	require.ErrorIs(t, g.Fence(t.Context(), new(pgx.Conn)), mutex.ErrInvalid)
 	kit.Lose("job")
 	require.ErrorIs(t, g.Fence(t.Context(), tx), mutex.ErrLost)
+}
+
+func TestStaleCommitIsRefusedInAFile(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "app.db")
+	locks := open(t, "sqlite:"+path, leasehold.Config{Mutex: mutex.Config{TTL: time.Hour}}) // no renewal tells it of the loss
+	db, err := sql.Open("sqlite", path+"?_txlock=immediate&_pragma=busy_timeout(5000)")
+	require.NoError(t, err)
+	defer db.Close()
+	create := func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, "CREATE TABLE accounts (balance INTEGER)")
+		return err
+	}
+	stale, err := locks.Lock(t.Context(), "account")
+	require.NoError(t, err)
+	_, err = locks.Store().Release(t.Context(), []store.Claim{{Name: stale.Name(), Owner: stale.Owner()}})
+	require.NoError(t, err)
+
+	require.ErrorIs(t, stale.DoTx(db, create), mutex.ErrLost)
+	require.NoError(t, locks.DoTx(t.Context(), db, "account", create), "the table must not exist yet")
 }
