@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine/sqlerr"
@@ -119,4 +120,52 @@ func TestNextWaiterRows(t *testing.T) {
 		assert.True(t, long.Next)
 		assert.True(t, short.Next || short.Again > 0, "the refusal says when to ask again, unless the claim is next")
 	})
+}
+
+// Two claims that read the next-waiter row at the same moment choose the same time for their polls. The later one must
+// end up one step behind the other, however long the line is.
+func TestSimultaneousClaimsPollOneStepApart(t *testing.T) {
+	for name, test := range map[string]struct {
+		held, pause time.Duration
+		released    bool
+	}{
+		"a short hold":    {pause: limits.ShortestPause},
+		"a longer hold":   {held: 400 * time.Millisecond, pause: 300 * time.Millisecond},
+		"a reserved name": {released: true, pause: limits.ShortestPause},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			sim := server(t)
+			st := ready(t, sim)
+			other := ready(t, sim)
+			holder := claim("job", time.Hour)
+			grant(t, st, holder)
+			time.Sleep(test.held)
+
+			refused(t, st, waiter(time.Hour))
+			if test.released {
+				_, err := st.Release(t.Context(), []store.Claim{holder})
+				require.NoError(t, err)
+			}
+			for range 20 {
+				refused(t, st, waiter(0))
+			}
+
+			gate := sim.Node.Gate(engine.BeforeStatement, engine.Match{Contains: "SET RenewedAtUtc = CASE"})
+			defer gate.Open()
+			responses := make(chan error, 2)
+			for _, sender := range []*mssql.Store{st, other} {
+				go func() {
+					_, err := sender.Acquire(t.Context(), waiter(0))
+					responses <- err
+				}()
+				synctest.Wait()
+			}
+
+			gate.Step()
+			first := refusal(t, <-responses)
+			gate.Open()
+			second := refusal(t, <-responses)
+			assert.InDelta(t, limits.Step(test.pause), second.Again-first.Again, float64(time.Millisecond))
+		})
+	}
 }
