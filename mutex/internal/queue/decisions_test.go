@@ -315,7 +315,7 @@ func TestRun(t *testing.T) {
 		q.Released(now)
 		s = q.Next(now)
 		if i < 3 {
-			require.Equal(t, now.Add(maxWindow), s.At, "no caller waits, but the run may continue")
+			require.Equal(t, now.Add(maxWindowIdle), s.At, "no caller waits, but the run may continue")
 		} else {
 			require.Equal(t, Done, s.Do, "the run is over after 120 ms")
 		}

@@ -115,6 +115,7 @@ func (s *Set) refusedInLine(now, sent time.Time, why *store.HeldError) {
 	}
 
 	l.refused(s.Random, now, sent, why, s.Notified)
+	l.hurry(why, now.Sub(s.since), s.took)
 	s.search.hits = 0
 	s.search.contended = true
 	switch {

@@ -17,6 +17,11 @@ func (w reacquireWindow) isOpen() bool { return !w.since.IsZero() }
 // maxWindow is the length of a reacquireWindow. A longer window raises the throughput, but other processes wait longer.
 const maxWindow = 120 * time.Millisecond
 
+// maxWindowIdle is how long the reacquireWindow of a [Queue] stays open without a caller, which is enough for a loop to
+// lock again. A later caller is a new request. With the process's old place in line, it would displace the next waiter,
+// which would then pause while the name is free.
+const maxWindowIdle = 5 * time.Millisecond
+
 // maxHandoffs limits the number of consecutive handoffs, and maxWindow limits their total time. After that the name is
 // really released, because some clients can only acquire it when they find it free: TryLock, large sets, and clients
 // that do not use next-waiter rows.
