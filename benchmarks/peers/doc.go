@@ -2,6 +2,7 @@
 // starts and stops. Each benchmark prints a table; -pictures names a directory for the charts of docs/performance.md.
 //
 //	go test -bench Request -benchtime 1x
+//	go test -bench Arrivals -benchtime 1x
 //	go test -bench Headline -benchtime 1x
 //	go test -bench Ratios -benchtime 1x
 //	go test -bench Overhold -benchtime 1x

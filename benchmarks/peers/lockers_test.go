@@ -41,8 +41,13 @@ var openers = map[string]func(url string, ttl time.Duration) (lock, error){
 	},
 	"redislock":   openRedislock,
 	"rueidislock": openRueidislock,
-	"redsync":     openRedsync,
-	"etcd":        openEtcd,
+	"redsync": func(url string, ttl time.Duration) (lock, error) {
+		return openRedsync(url, ttl), nil
+	},
+	"redsync-5ms": func(url string, ttl time.Duration) (lock, error) {
+		return openRedsync(url, ttl, redsync.WithRetryDelay(5*time.Millisecond)), nil
+	},
+	"etcd": openEtcd,
 	"pg_advisory_lock": func(url string, _ time.Duration) (lock, error) {
 		return session("pgx", url, "SELECT pg_advisory_lock($1)", "SELECT pg_advisory_unlock($1)")
 	},
@@ -128,10 +133,11 @@ func openRueidislock(url string, ttl time.Duration) (lock, error) {
 	}, err
 }
 
-func openRedsync(url string, ttl time.Duration) (lock, error) {
+func openRedsync(url string, ttl time.Duration, options ...redsync.Option) lock {
+	options = append(options, redsync.WithExpiry(ttl), redsync.WithTries(math.MaxInt32))
 	rs := redsync.New(goredis.NewPool(redis.NewClient(&redis.Options{Addr: url})))
 	return func(ctx context.Context, name string) (context.Context, func() error, error) {
-		held := rs.NewMutex(name, redsync.WithExpiry(ttl), redsync.WithTries(math.MaxInt32))
+		held := rs.NewMutex(name, options...)
 		if err := held.LockContext(ctx); err != nil {
 			return nil, nil, err
 		}
@@ -140,7 +146,7 @@ func openRedsync(url string, ttl time.Duration) (lock, error) {
 			return err
 		})
 		return work, func() error { stop(); _, err := held.UnlockContext(context.Background()); return err }, nil
-	}, nil
+	}
 }
 
 func openEtcd(url string, ttl time.Duration) (lock, error) {

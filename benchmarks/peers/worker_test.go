@@ -57,6 +57,7 @@ const (
 	ended    = "ended" // the library has canceled the work's context
 	unlocked = "unlocked"
 	flooded  = "flooded"
+	served   = "served"
 )
 
 func (p peer) worker(tb testing.TB, s server, address string, ttl time.Duration) *worker {
@@ -70,7 +71,7 @@ func (p peer) worker(tb testing.TB, s server, address string, ttl time.Duration)
 	require.NoError(tb, err)
 	out, err := w.cmd.StdoutPipe()
 	require.NoError(tb, err)
-	for _, what := range []string{ready, locked, ended, unlocked, flooded} {
+	for _, what := range []string{ready, locked, ended, unlocked, flooded, served} {
 		w.heard[what] = make(chan report, 1000)
 	}
 	require.NoError(tb, w.cmd.Start())
@@ -160,6 +161,12 @@ func runWorker(opener, url string) error {
 			say(unlocked, began, fmt.Sprint(err))
 		case "flood":
 			say(flooded, time.Now(), flood(take, words[1]))
+		case "serve":
+			waits, err := serveArrivals(take, words[1])
+			if err != nil {
+				return err
+			}
+			say(served, time.Now(), waits)
 		}
 	}
 	return nil
