@@ -65,6 +65,6 @@ func (h *helpFlag) mayBeName(arg string) bool {
 		return true
 	}
 
-	name, _ := h.options.Handle.Name() // an invalid handle has no name, and setArgs reports it
-	return arg == name || slotname.Number(arg, name) != 0
+	name, _ := h.options.Handle.Name()     // an invalid handle has no name, and setArgs reports it
+	return slotname.Number(arg, name) != 0 // a plain lock counts as its own first slot
 }

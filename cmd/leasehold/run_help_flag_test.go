@@ -39,7 +39,7 @@ func TestRunPrintsHelpOnlyIfAskedTo(t *testing.T) {
 	} {
 		code, stdout, stderr := inProcess(t, env, strings.Fields(handles.Replace(line))...)
 		assert.Equal(t, codeUsage, code, line)
-		assert.Zero(t, len(stdout), line)
+		assert.Empty(t, stdout, line)
 		assert.Contains(t, stderr, hint, line)
 	}
 
