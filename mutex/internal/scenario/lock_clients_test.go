@@ -109,3 +109,17 @@ func TestRWLockInsideThatOfAnotherClient(t *testing.T) {
 		})
 	})
 }
+
+func TestOnlyAHeldGuardOfTheSameNameIsNested(t *testing.T) {
+	joinCases{
+		"another name": func(t *testing.T, _ *rig, c *Client, outer *Guard) {
+			require.NoError(t, c.RWLock("catalog", 2).Read(outer.Context(), workFor(0)))
+		},
+		"an unlocked guard": func(t *testing.T, _ *rig, c *Client, outer *Guard) {
+			require.NoError(t, outer.Unlock())
+			background := context.WithoutCancel(outer.Context())
+			require.NoError(t, c.RWLock("job", 2).Read(background, workFor(0)))
+			require.NoError(t, c.Do(background, "job", workFor(0), WithJoin()))
+		},
+	}.run(t)
+}
