@@ -104,5 +104,8 @@ func TestNetworkErrorInTheHandshakeIsAnOutage(t *testing.T) {
 		assert.True(t, refusedInOutage(err), cause)
 		assert.Equal(t, want, meaningOf(err), cause)
 	}
+
+	strict := fmt.Errorf("TLS Handshake failed: %w", &net.OpError{Op: "write", Err: io.ErrClosedPipe})
+	assert.Equal(t, handshakeCut, meaningOf(strict))
 	assert.Zero(t, meaningOf(io.EOF), "the remedy is only for the handshake")
 }
