@@ -70,11 +70,20 @@ var expiryCases = []testCase{
 	}},
 	{name: "renew never shortens", run: func(s *suite) { neverShortens(s, s.extend) }},
 	{name: "renew after a step", needs: steps, run: func(s *suite) { extendsAfterStep(s, s.extend) }},
+	{name: "a batch never shortens", methodsOnly: true, run: func(s *suite) { neverShortens(s, s.extendInBatch) }},
+	{name: "a batch after a step", needs: steps, methodsOnly: true, run: func(s *suite) { extendsAfterStep(s, s.extendInBatch) }},
 	{name: "acquire again never shortens", run: func(s *suite) { neverShortens(s, s.grant) }},
 	{name: "acquire again after a step", needs: steps, run: func(s *suite) { extendsAfterStep(s, s.grant) }},
 }
 
 func (s *suite) extend(c store.Claim) store.Lease { return s.holds(c, ruleLate) }
+
+// extendInBatch renews a lease together with another claim, because a store may have a separate statement for batches.
+func (s *suite) extendInBatch(c store.Claim) store.Lease {
+	r := s.renewAll([]store.Claim{c, claim("no row", long)})[0]
+	require.NoError(s, r.Err, ruleLate)
+	return r.Lease
+}
 
 // neverShortens sends two requests with different TTLs, which needs no waiting. The second request comes a moment after
 // the first, and the table's values are far enough apart that this does not matter.

@@ -41,6 +41,11 @@ var fenceCases = []testCase{
 		s.grant(c)
 		s.class(s.fence(stale), store.ErrLost, ruleOwnGrant)
 	}},
+	{name: "a grant of another name is refused", run: func(s *suite) {
+		grant := s.grant(claim("job", long))
+		grant.Name = s.take("other job").Name
+		s.class(s.fence(grant), store.ErrLost, ruleOwnGrant)
+	}},
 	{name: "a broken lease is refused", needs: inspector, run: func(s *suite) {
 		grant := s.grant(claim("job", long))
 		require.NoError(s, s.tryBreak(grant.Name, grant.Owner))

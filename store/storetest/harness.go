@@ -127,6 +127,7 @@ func Run(t *testing.T, h Harness) {
 		{name: "metadata", cases: metadataCases},
 		{name: "inspector", cases: inspectorCases, needs: inspector, methodsOnly: true},
 		{name: "concurrency", cases: concurrencyCases},
+		{name: "mixed calls", cases: mixedCases, methodsOnly: true},
 		{name: "waiting", cases: waitingCases, needs: queuer},
 		{name: "finish", cases: finishCases, needs: finisher},
 		{name: "jobs", cases: jobCases},
