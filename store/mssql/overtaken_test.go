@@ -2,7 +2,6 @@ package mssql_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -58,17 +57,25 @@ func TestRenewalThatIsOvertakenDoesNotDenyItsWrite(t *testing.T) {
 }
 
 func TestRenewalShowsItsOwnWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, c := newBatching(t), claim("job", time.Hour)
-		granted := grant(t, r, c)
-		r.between("SELECT 1, @now, @stored", func() {
-			time.Sleep(time.Second)
-			assert.NoError(t, r.acquire(c), "it extends the row")
+	for when, step := range map[string]struct {
+		statement string
+		acquire   error
+	}{
+		"before it has read the row": {"SELECT @stored =", store.ErrUnavailable},
+		"before its response":        {"SELECT 1, @now, @stored", nil},
+	} {
+		bubble(t, when, func(t *testing.T) {
+			r, c := newBatching(t), claim("job", time.Hour)
+			granted := grant(t, r, c)
+			r.between(step.statement, func() {
+				time.Sleep(time.Second)
+				assert.ErrorIs(t, r.acquire(c), step.acquire, "it extends the row, unless that is still locked")
+			})
+			row := renew(t, r, c).Lease
+			assert.WithinDuration(t, granted.Expires, row.Expires, 10*time.Millisecond)
+			assert.Equal(t, c.TTL, row.Left)
 		})
-		row := renew(t, r, c).Lease
-		assert.WithinDuration(t, granted.Expires, row.Expires, 10*time.Millisecond)
-		assert.Equal(t, c.TTL, row.Left)
-	})
+	}
 }
 
 func TestGrantThatIsBrokenAtOnceIsNoRefusal(t *testing.T) {
@@ -88,10 +95,19 @@ func TestGrantThatIsBrokenAtOnceIsNoRefusal(t *testing.T) {
 }
 
 func TestBreakSucceedsIfItsRowIsDeletedAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, c := newBatching(t), claim("job", time.Hour)
-		grant(t, r, c)
-		r.between("SELECT 1, @now", func() { assert.NoError(t, r.release(store.Claim{Name: c.Name, Owner: store.BrokenOwner(c.Owner)})) })
-		require.NoError(t, r.breakLease(c))
-	})
+	for when, step := range map[string]struct {
+		statement string
+		release   error
+	}{
+		"before it has read the row": {"INSERT INTO @rows", store.ErrUnavailable},
+		"before its response":        {"SELECT 1, @now", nil},
+	} {
+		bubble(t, when, func(t *testing.T) {
+			r, c := newBatching(t), claim("job", time.Hour)
+			grant(t, r, c)
+			broken := store.Claim{Name: c.Name, Owner: store.BrokenOwner(c.Owner)}
+			r.between(step.statement, func() { assert.ErrorIs(t, r.release(broken), step.release) })
+			require.NoError(t, r.breakLease(c))
+		})
+	}
 }
