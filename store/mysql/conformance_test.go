@@ -28,9 +28,10 @@ func (h *stopped) open() *mysql.Store {
 	return h.closing(mysql.OpenRewriting(h.address, mysql.Config{}, func(text string) string { return atMicros(h.micros.Load(), text) }))
 }
 
-// atMicros sets the session's clock for a batch.
+// atMicros sets the session's clock for a batch. The server reads a float, which it may truncate or round, so
+// atMicros adds a quarter of a microsecond.
 func atMicros(now int64, text string) string {
-	return fmt.Sprintf("SET timestamp = %d.%06d5;", now/1e6, now%1e6) + text // the server reads a float, and cuts it
+	return fmt.Sprintf("SET timestamp = %d.%06d25;", now/1e6, now%1e6) + text
 }
 
 // TestConformance checks the rules as a user with only the permissions of Grants, and with a clock that can be set.
