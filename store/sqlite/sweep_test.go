@@ -66,20 +66,34 @@ func TestSweep(t *testing.T) {
 // TestSweepLooksAgain moves the clock back between the sweep's two checks of a row. This has the same effect as a
 // renewal between them.
 func TestSweepLooksAgain(t *testing.T) {
-	clock := newFakeClock("")
-	var steps []time.Duration // before each reading
-	s := openStore(t, newPath(t), func() reading {
-		if len(steps) > 0 {
-			clock.step(steps[0])
-			steps = steps[1:]
-		}
-		return clock.read()
-	})
-	fill(t, s, 0, 1, clock.read().add(time.Minute))
-	steps = []time.Duration{0, time.Hour, -time.Hour} // the acquire; the sweep's list; its transaction
-	grant(t, s, claim("job", time.Hour))
-	require.Empty(t, steps)
-	assert.Equal(t, []string{"dead 0000", "job"}, names(t, s))
+	for name, test := range map[string]struct {
+		bootID  string
+		setBack func(*fakeClock) // sets back only the clock that decides
+	}{
+		"wall clock": {"", func(c *fakeClock) { c.step(-time.Hour) }},
+		"boot clock": {"a", func(c *fakeClock) { c.reboot("a") }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clock := newFakeClock(test.bootID)
+			var moves []func(*fakeClock) // before each reading
+			s := openStore(t, newPath(t), func() reading {
+				if len(moves) > 0 {
+					moves[0](clock)
+					moves = moves[1:]
+				}
+				return clock.read()
+			})
+			fill(t, s, 0, 1, clock.read().add(time.Minute))
+			moves = []func(*fakeClock){
+				func(*fakeClock) {},                      // the acquire
+				func(c *fakeClock) { c.pass(time.Hour) }, // the sweep's list
+				test.setBack,                             // its transaction
+			}
+			grant(t, s, claim("job", time.Hour))
+			require.Empty(t, moves)
+			assert.Equal(t, []string{"dead 0000", "job"}, names(t, s))
+		})
+	}
 }
 
 // In this test, another process locks the file just before the sweep.
