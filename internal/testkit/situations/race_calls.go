@@ -16,6 +16,9 @@ var (
 	third  = store.Claim{Name: "job", Owner: "test/b", TTL: raceTTL}
 	fourth = store.Claim{Name: "job", Owner: "test/c", TTL: raceTTL}
 
+	// finished owns the row after the caller's Finish.
+	finished = store.Claim{Name: "job", Owner: store.FinishedOwner(caller.Owner)}
+
 	// bystander has the caller's owner ID and is granted at the same time, but no call may touch its row.
 	bystander = store.Claim{Name: "bystander", Owner: caller.Owner, TTL: time.Hour}
 
@@ -58,13 +61,13 @@ var (
 	releaseCalls = []raceCall{
 		releaseCall("Release", caller),
 		releaseCall("a batch of releases", caller, filler),
-		finishCall("Finish after the minimum hold", 0),
+		finishCall("Finish after the minimum hold", caller, 0),
 	}
 
 	// replaceCalls give the caller's row to another owner ID.
 	replaceCalls = []raceCall{handoffCall, holdCall, breakCall("Break", caller.Owner)}
-	holdCall     = finishCall("Finish", time.Hour)
-	reopenCall   = breakCall("Break of a finished run", store.FinishedOwner(caller.Owner))
+	holdCall     = finishCall("Finish", caller, time.Hour)
+	reopenCall   = breakCall("Break of a finished run", finished.Owner)
 
 	sweepCall = raceCall{"the sweep", func(r *raceRun, _ store.Lease) (store.Lease, error) {
 		r.Sweep(r.t.Context())
@@ -100,9 +103,9 @@ func releaseCall(name string, claims ...store.Claim) raceCall {
 	}}
 }
 
-func finishCall(name string, hold time.Duration) raceCall {
+func finishCall(name string, c store.Claim, hold time.Duration) raceCall {
 	return raceCall{name, func(r *raceRun, _ store.Lease) (store.Lease, error) {
-		return r.Store.Finish(r.t.Context(), caller, hold)
+		return r.Store.Finish(r.t.Context(), c, hold)
 	}}
 }
 

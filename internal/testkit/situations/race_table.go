@@ -19,6 +19,18 @@ type race struct {
 
 var races = []race{
 	{
+		name:   "nobody interferes",
+		calls:  slices.Concat(renewCalls, releaseCalls, replaceCalls, []raceCall{fenceCall}),
+		before: callerAcquires,
+		check:  func(r *raceRun) { r.NoError(r.result.Err) },
+	},
+	{
+		name:   "the run has already finished",
+		calls:  []raceCall{holdCall, finishCall("Finish by the finished owner", finished, raceTTL)},
+		before: callerFinishes,
+		check:  func(r *raceRun) { r.Equal(r.left, r.row(caller.Name), "finish-keeps-row rule") },
+	},
+	{
 		name:   "a rival acquires the free name",
 		calls:  acquireCalls,
 		change: rivalAcquires,
@@ -35,15 +47,10 @@ var races = []race{
 		name:   "the lease is handed off to a rival",
 		calls:  slices.Concat(acquireCalls, renewCalls, releaseCalls, replaceCalls, []raceCall{fenceCall}),
 		before: callerAcquires,
-		change: func(r *raceRun) { r.acquire(successor(rival)) },
-		check:  callLoses,
-	},
-	{
-		name:  "a rival has held the name for a while",
-		calls: renewCalls,
-		before: func(r *raceRun) {
-			r.acquire(rival)
-			r.StepClock(time.Millisecond)
+		change: func(r *raceRun) {
+			next := successor(rival)
+			next.TTL = time.Hour // so that a renewal of the wrong row changes its expiry
+			r.acquire(next)
 		},
 		check: callLoses,
 	},
@@ -168,12 +175,16 @@ var races = []race{
 		check:  fencedGrantStays,
 	},
 	{
-		name:  "a fenced transaction ends",
-		calls: renewCalls,
-		before: func(r *raceRun) {
-			callerAcquires(r)
-			r.beginFence()
-		},
+		name:   "a fenced transaction ends",
+		calls:  []raceCall{holdCall, releaseCall("Release", caller)},
+		before: callerFences,
+		change: (*raceRun).endFence,
+		check:  func(r *raceRun) { r.NotErrorIs(r.result.Err, store.ErrLost, "a locked row is not a lost lease") },
+	},
+	{
+		name:   "a fenced transaction ends",
+		calls:  renewCalls,
+		before: callerFences,
 		change: (*raceRun).endFence,
 		check:  successExtends,
 	},
@@ -271,6 +282,11 @@ func rivalAcquiresLate(r *raceRun) {
 }
 
 func thirdGetsInLine(r *raceRun) { r.getInLine(third, time.Hour) }
+
+func callerFences(r *raceRun) {
+	callerAcquires(r)
+	r.beginFence()
+}
 
 func callerFinishes(r *raceRun) {
 	r.acquire(caller)
