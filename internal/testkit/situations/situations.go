@@ -89,6 +89,7 @@ type Server struct {
 func Test(t *testing.T, s Server) {
 	s.Run(t, "many waiting runs keep no connection", manyWaitingRuns)
 	s.Run(t, "a long waiter polls slowly and stays next", idleStandby)
+	s.Run(t, "waiters poll one step apart", pacedLine)
 	s.Run(t, "short runs log out", cleanExit)
 	s.Run(t, "the server starts after the client", serverStartsLate)
 	s.Run(t, "the server resumes from a pause", serverResumes)
