@@ -48,29 +48,52 @@ func TestOnlyAShortLineIsPolledEarly(t *testing.T) {
 	}
 }
 
-func TestOnlyWrongSurveysDelayTheNextOne(t *testing.T) {
+// A response is the store's reply to a bid.
+type response func(s *Set, now time.Time, b *Bid)
+
+func refusedBy(holder store.Lease) response {
+	return func(s *Set, now time.Time, b *Bid) { s.Refused(now, b, &store.HeldError{Lease: holder}) }
+}
+
+func TestOnlyRepeatedlyWrongSurveysDelayTheNextOne(t *testing.T) {
+	const latency = 2 * ms
+	granted := func(s *Set, now time.Time, b *Bid) { s.Granted(now, b) }
+	lostRace := refusedBy(leaseOfAge(latency - ms))
+	wrong := refusedBy(leaseOfAge(latency + ms))
+
 	for name, test := range map[string]struct {
-		holder store.Lease
-		want   time.Duration
+		surveys [][]response // one response for each name that a survey finds free
+		delayed bool
 	}{
-		"granted after the survey":  {leaseOfAge(ms), minSurveyPause - 2*ms},
-		"granted before the survey": {leaseOfAge(3 * ms), missPause},
-		"an unknown holder":         {store.Lease{}, missPause},
+		"one wrong survey":  {[][]response{{wrong}}, false},
+		"two wrong surveys": {[][]response{{wrong}, {wrong}}, true},
+		"lost races":        {[][]response{{lostRace}, {lostRace}}, false},
+		"a grant":           {[][]response{{wrong}, {granted, wrong}}, false},
+		"an unknown holder": {[][]response{{wrong}, {refusedBy(store.Lease{})}}, true},
+		"a locked row":      {[][]response{{wrong}, {(*Set).Busy}}, true},
 	} {
-		s := NewSet([]string{"a", "b"}, false, &NameOrder{}, nil)
+		names := []string{"a", "b"}
+		s := NewSet(names, false, &NameOrder{}, nil)
+		s.Join(start, &Caller{})
 		s.Join(start, &Caller{})
 
-		var refused time.Time
+		var responded time.Time
 		due := start
-		for range 2 {
+		for _, responses := range test.surveys {
 			assert.True(t, s.Next(due).Survey, name)
-			s.Surveyed(due, store.Survey{Free: []string{"a"}})
-			bid := s.Next(due).Ask
+			s.Surveyed(due, store.Survey{Free: names[:len(responses)]})
 
-			refused = due.Add(2 * ms)
-			s.Refused(refused, bid, &store.HeldError{Lease: test.holder})
-			due = s.Next(refused).At
+			responded = due.Add(latency)
+			for _, respond := range responses {
+				respond(s, responded, s.Next(due).Ask)
+			}
+			due = s.Next(responded).At
 		}
-		assert.Equal(t, test.want, due.Sub(refused), name)
+
+		want := minSurveyPause - latency
+		if test.delayed {
+			want = missPause
+		}
+		assert.Equal(t, want, due.Sub(responded), name)
 	}
 }
