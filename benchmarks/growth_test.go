@@ -167,11 +167,11 @@ func TestGrowth(t *testing.T) {
 		sizes, processes = []int{10, 100, 1000, 10_000, 100_000}, []int{1, 10, 100, 1000}
 	}
 	picture := plot.Lines{
-		Title: "Statements per second for locks that are held", Subtitle: "Simulated with a TTL of 30 s. The dashed line has a statement for each lock.",
+		Title: "Requests per second for locks that are held", Subtitle: "Simulated with a TTL of 30 s. The dashed line has a request for each lock.",
 		X: "locks held by all processes together", Format: chart.Number,
 	}
 	colors := []string{chart.Green, chart.Blue, chart.Amber, chart.Red}
-	say("| locks held | processes | statements per second | formula | rows written per second | memory per lock |\n|---|---|---|---|---|---|\n")
+	say("| locks held | processes | requests per second | formula | rows written per second | memory per lock |\n|---|---|---|---|---|---|\n")
 	for i, p := range processes {
 		line := plot.Line{Name: processCount(p), Color: colors[i]}
 		for _, locks := range sizes {
