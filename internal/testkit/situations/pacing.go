@@ -22,12 +22,12 @@ func pacedLine(t *testing.T, site Site) {
 	site.Backdate("job", -30*time.Minute) // the hold stays short, however long the test takes
 
 	began := time.Now()
-	refusal(t, st, waiter(time.Hour))
-	for i := range time.Duration(inTurn) {
+	_ = refusal(t, st, waiter(time.Hour)) // this waiter is next
+	for i := range inTurn {
 		got := refusal(t, st, waiter(0)).Again
 		elapsed := time.Since(began)
 		if elapsed < store.PlaceRenew { // otherwise the next-waiter row may have expired
-			assert.InDelta(t, limits.ShortestPause+i*step, got, float64(elapsed+step), "waiter %d", i)
+			assert.InDelta(t, limits.ShortestPause+time.Duration(i)*step, got, float64(elapsed+step), "waiter %d", i)
 		}
 	}
 
