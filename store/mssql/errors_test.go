@@ -109,3 +109,14 @@ func TestNetworkErrorInTheHandshakeIsAnOutage(t *testing.T) {
 	assert.Equal(t, handshakeCut, meaningOf(strict))
 	assert.Zero(t, meaningOf(io.EOF), "the remedy is only for the handshake")
 }
+
+func TestOnlyAnInternalErrorAmongTheServersAlertsIsAnOutage(t *testing.T) {
+	for text, outage := range map[string]bool{"internal error": true, "bad certificate": false, "protocol version not supported": false} {
+		alert := &net.OpError{Op: "remote error", Err: errors.New("tls: " + text)}
+		strict := fmt.Errorf("TLS Handshake failed: %w", alert)
+		for _, err := range []error{strict, errors.New(strict.Error())} {
+			assert.Equal(t, outage, refusedInOutage(err), text)
+			assert.Equal(t, outage, meaningOf(err).MayBeOutage(), text)
+		}
+	}
+}
