@@ -97,3 +97,37 @@ func TestOnlyRepeatedlyWrongSurveysDelayTheNextOne(t *testing.T) {
 		assert.Equal(t, want, due.Sub(responded), name)
 	}
 }
+
+func TestOnlyTheNextWaiterOfABusySetTakesSeveralNamesAtOnce(t *testing.T) {
+	for name, test := range map[string]struct {
+		hold                     time.Duration
+		behind, standby, failing bool
+		want                     int
+	}{
+		"short holds":             {hold: 10 * ms, want: 3},
+		"long holds":              {hold: time.Minute, want: 1},
+		"another process is next": {hold: 10 * ms, behind: true, want: 1},
+		"standbys":                {hold: 10 * ms, standby: true, want: 1},
+		"a failing store":         {hold: 10 * ms, failing: true, want: 1},
+	} {
+		names := []string{"a", "b", "c"}
+		s := NewSet(names, true, &NameOrder{}, nil)
+		for range names {
+			s.Join(start, &Caller{Standby: test.standby})
+		}
+
+		s.hold = test.hold
+		s.released = start
+		s.search = search{free: names, contended: true}
+		s.line.isNext = !test.behind
+		if test.failing {
+			s.failures = 1
+		}
+
+		requests := 0
+		for s.Next(start).Ask != nil {
+			requests++
+		}
+		assert.Equal(t, test.want, requests, name)
+	}
+}
