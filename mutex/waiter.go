@@ -14,9 +14,10 @@ type waiter struct {
 	queue.Caller // what the queue's rules know about the call
 	terms
 
-	parent  context.Context // the parent of the guard's context
-	outer   []*Guard        // the guards that the caller's contexts carry
-	started time.Time
+	parent    context.Context // the parent of the guard's context
+	outer     []*Guard        // the guards that the caller's contexts carry
+	outerHere []*Guard        // those of them that may be in this client's store, so that the call could wait for them
+	started   time.Time
 
 	done   chan struct{} // closed by finish
 	result result
@@ -70,7 +71,9 @@ func (c *Client) newWaiter(ctx context.Context, o options, t timing) *waiter {
 		w.parent = w.trace
 	}
 
+	w.outerHere = w.outer
 	if o.set != nil && o.set.hasAnyOf(w.outer) {
+		w.outerHere = o.set.withoutOtherStores(ctx, w.outer)
 		w.background = !endsWithGuard(ctx) && !endsWithGuard(o.parent)
 	}
 	return w
@@ -81,7 +84,7 @@ const maxGrace = queue.MaxGrace
 
 // caller returns what package queue needs to know about a call of Lock: what the call asks for, and its deadlines.
 func (c *Client) caller(ctx context.Context, now time.Time, o options, t timing) queue.Caller {
-	caller := queue.Caller{Claim: queue.Claim{TTL: t.ttl, MinHold: o.minHold, Metadata: o.metadata}}
+	caller := queue.Caller{Claim: queue.Claim{TTL: t.ttl, MinHold: o.minHold, Metadata: o.metadata}, Standby: o.standby}
 	caller.Leaves, _ = ctx.Deadline() // the deadline of the wait
 	caller.Ends = caller.Leaves       // the deadline of the work under the lock
 	if o.parent != nil {

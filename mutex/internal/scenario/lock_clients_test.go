@@ -3,6 +3,7 @@ package scenario_test
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -122,4 +123,56 @@ func TestOnlyAHeldGuardOfTheSameNameIsNested(t *testing.T) {
 			require.NoError(t, c.Do(background, "job", workFor(0), WithJoin()))
 		},
 	}.run(t)
+}
+
+// unreadable is a store whose reads of single rows hang.
+type unreadable struct{ *memory.Store }
+
+func (unreadable) Get(ctx context.Context, _ string) (store.Lease, error) {
+	<-ctx.Done()
+	return store.Lease{}, &store.UnavailableError{Op: "get", Err: ctx.Err()}
+}
+
+func TestOutageUnderAnotherClientsRWLockIsNotNesting(t *testing.T) {
+	bubble(t, "a read that hangs", func(t *testing.T) {
+		r := newRig(t)
+		outer := r.on(memory.New(), three()).RWLock("catalog", 2)
+		inner := r.on(unreadable{memory.New()}, three()).RWLock("catalog", 2)
+
+		err := outer.Read(t.Context(), func(ctx context.Context) error { return inner.Read(ctx, workFor(0)) })
+		require.ErrorIs(t, err, ErrUnavailable)
+	})
+}
+
+func TestSetInsideThatOfAnotherClient(t *testing.T) {
+	// lockThird holds "a" through one client and "b" through another, which then waits for either name.
+	lockThird := func(t *testing.T, outer, inner store.Store) error {
+		r := newRig(t)
+		a, err := r.on(outer, three()).Lock(t.Context(), "a")
+		require.NoError(t, err)
+		defer a.Unlock()
+
+		// This rival holds "a" for a while, unless both clients have the same store.
+		_, _ = inner.Acquire(t.Context(), store.Claim{Name: "a", Owner: "rival/1", TTL: 5 * time.Second})
+		time.Sleep(time.Millisecond) // "b" must be the latest lease, which is the one that a survey reports
+
+		c := r.on(inner, three())
+		return c.Do(a.Context(), "b", func(ctx context.Context) error {
+			return c.Any("letters", "a", "b").Do(ctx, workFor(0))
+		})
+	}
+
+	bubble(t, "another store", func(t *testing.T) {
+		require.NoError(t, lockThird(t, memory.New(), memory.New()))
+	})
+	bubble(t, "the same store", func(t *testing.T) {
+		st := memory.New()
+		require.ErrorIs(t, lockThird(t, st, st), ErrNested)
+	})
+	bubble(t, "a read that hangs", func(t *testing.T) {
+		st := memory.New()
+		began := time.Now()
+		require.ErrorIs(t, lockThird(t, st, unreadable{st}), ErrNested)
+		require.Less(t, time.Since(began), 2*time.Second)
+	})
 }
