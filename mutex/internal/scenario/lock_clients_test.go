@@ -67,6 +67,8 @@ func TestRWLockInsideThatOfAnotherClient(t *testing.T) {
 		first, second := r.on(outer, three()).RWLock("catalog", 2), r.on(inner, three()).RWLock("catalog", 2)
 		work := func(ctx context.Context) error {
 			assert.ErrorIs(t, second.Read(ctx, workFor(0)), want)
+			assert.ErrorIs(t, second.Read(ctx, workFor(0), WithParent(t.Context())), want)
+			assert.ErrorIs(t, second.Read(t.Context(), workFor(0), WithParent(ctx)), want)
 			assert.ErrorIs(t, second.Write(t.Context(), workFor(0), WithParent(ctx)), want)
 			return nil
 		}
