@@ -56,7 +56,7 @@ func BenchmarkArrivals(b *testing.B) {
 		{"redsync, retrying every 5 ms", "redsync-5ms", startRedis},
 	}
 
-	head := []string{"Mean wait / p99 / refused"}
+	head := []string{"mean wait, p99, refusals"}
 	var rows [][]string
 	for _, p := range rivals {
 		rows = append(rows, []string{p.name})
@@ -139,7 +139,7 @@ func summarize(outcomes []outcome) string {
 
 	slices.Sort(waits)
 	n := float64(len(waits))
-	return fmt.Sprintf("%.0f ms / %.0f ms / %.1f %%", sum/n, waits[len(waits)*99/100], 100*refused/n)
+	return fmt.Sprintf("%.0f ms, %.0f ms, %.1f%%", sum/n, waits[len(waits)*99/100], 100*refused/n)
 }
 
 // serveArrivals runs in a worker. It takes the times of requests, and returns their outcomes, both as JSON.
