@@ -2,7 +2,7 @@ package breaker
 
 import (
 	"errors"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/sony/gobreaker/v2"
@@ -23,7 +23,7 @@ type trial struct {
 	closedPhase *Phase              // the phase in which the call began, if the breaker was closed
 	report      func(verdict error) // otherwise this gives the verdict to gobreaker
 
-	concluded atomic.Bool
+	concluded sync.Once
 }
 
 // errNeutral is the verdict on a call that says nothing about the store's health. A nil verdict means success, and any
@@ -139,12 +139,15 @@ func verdict(err, cancelCause error) error {
 
 // conclude counts the first verdict on the call, and ignores later ones. A verdict is nil for a success, [errNeutral]
 // if the call says nothing about the store, and otherwise the failure.
+//
+// At a timeout, the timer and the returning store both report the call. The second one waits until the first verdict is
+// counted, because otherwise the caller's next call could pass a breaker that is about to open.
 func (t *trial) conclude(verdict error) {
-	alreadyConcluded := t.concluded.Swap(true)
-	if alreadyConcluded {
-		return
-	}
+	t.concluded.Do(func() { t.count(verdict) })
+}
 
+// count gives the verdict to gobreaker, as a neutral one if it must not affect the breaker.
+func (t *trial) count(verdict error) {
 	s := t.store
 	switch {
 	case verdict == nil && !t.successCounts:
