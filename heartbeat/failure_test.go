@@ -21,12 +21,14 @@ func TestFailures(t *testing.T) {
 	t.Run("a failed renewal is retried", func(t *testing.T) {
 		st := &fakeStore{}
 		bubble(t, st, func(w *world) {
+			// With any jitter, the third retry comes within 175 ms, and the fourth after at least 187.5 ms.
+			const outage = 180 * ms
 			var broken time.Time
 			st.respond = func(context.Context, int, []store.Claim) error {
 				if broken.IsZero() {
 					broken = time.Now()
 				}
-				if time.Since(broken) < 200*ms {
+				if time.Since(broken) < outage {
 					return unclear()
 				}
 				return nil
@@ -35,7 +37,7 @@ func TestFailures(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			assert.True(w.t, g.live())
 			failures := g.failures()
-			assert.InDelta(w.t, 4.5, len(failures), 0.5)
+			require.Len(w.t, failures, 4)
 			require.ErrorIs(w.t, failures[0], errNetwork)
 			calls := st.seen("job")
 			for i, most := range []time.Duration{25 * ms, 50 * ms, 100 * ms} {
