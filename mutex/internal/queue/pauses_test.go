@@ -100,20 +100,22 @@ func TestOnlyRepeatedlyWrongSurveysDelayTheNextOne(t *testing.T) {
 
 func TestOnlyTheNextWaiterOfABusySetTakesSeveralNamesAtOnce(t *testing.T) {
 	for name, test := range map[string]struct {
-		hold                     time.Duration
-		behind, standby, failing bool
-		want                     int
+		hold            time.Duration
+		behind, failing bool
+		standbys        int // at the end of the queue
+		want            int
 	}{
-		"short holds":             {hold: 10 * ms, want: 3},
-		"long holds":              {hold: time.Minute, want: 1},
-		"another process is next": {hold: 10 * ms, behind: true, want: 1},
-		"standbys":                {hold: 10 * ms, standby: true, want: 1},
-		"a failing store":         {hold: 10 * ms, failing: true, want: 1},
+		"short holds":               {hold: 10 * ms, want: 3},
+		"long holds":                {hold: time.Minute, want: 1},
+		"another process is next":   {hold: 10 * ms, behind: true, want: 1},
+		"standbys":                  {hold: 10 * ms, standbys: 3, want: 1},
+		"standbys behind a request": {hold: 10 * ms, standbys: 2, want: 1},
+		"a failing store":           {hold: 10 * ms, failing: true, want: 1},
 	} {
 		names := []string{"a", "b", "c"}
 		s := NewSet(names, true, &NameOrder{}, nil)
-		for range names {
-			s.Join(start, &Caller{Standby: test.standby})
+		for i := range names {
+			s.Join(start, &Caller{Standby: i >= len(names)-test.standbys})
 		}
 
 		s.hold = test.hold
