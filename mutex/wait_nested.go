@@ -4,12 +4,9 @@ import (
 	"context"
 	"errors"
 	"reflect"
-	"slices"
 
 	"github.com/aaravsoft/leasehold/guard"
 	"github.com/aaravsoft/leasehold/internal/client/link"
-	"github.com/aaravsoft/leasehold/internal/protocol/call"
-	"github.com/aaravsoft/leasehold/store"
 )
 
 // This file detects callers that would wait for a lock that they hold themselves (the respect-the-caller rule in
@@ -73,39 +70,6 @@ func parentOf(ctx context.Context) context.Context {
 	return parent
 }
 
-// isInAnotherStore reports whether the held lock of g is known not to be in this client's store. Two clients may share a
-// table, so for another client's guard it reads the row, and compares the unique owner IDs. Without that proof, the result
-// is false, because a caller that is let through by mistake could wait for itself forever.
-func (c *Client) isInAnotherStore(ctx context.Context, g *Guard) (bool, error) {
-	_, readable := store.As[store.Inspector](c.store)
-	if c.hasAcquired(g) || !readable {
-		return false, nil
-	}
-
-	row, err := c.readRow(call.BeforeWrite(ctx), g.Name())
-	switch {
-	case errors.Is(err, store.ErrNotFound):
-		return true, nil
-	case err != nil:
-		return false, err
-	}
-	return row.Owner != g.Owner(), nil
-}
-
-// withoutOtherStores returns the guards except for those that hold a name of the set in another store.
-func (s *Set) withoutOtherStores(ctx context.Context, guards []*Guard) []*Guard {
-	ctx, cancel := context.WithTimeout(ctx, maxGrace) // even the shortest WithWait allows this much time
-	defer cancel()
-
-	return slices.DeleteFunc(slices.Clone(guards), func(g *Guard) bool {
-		if !s.has(g.Name()) {
-			return false
-		}
-		elsewhere, _ := s.client.isInAnotherStore(ctx, g) // the wait that follows deals with a failing store
-		return elsewhere
-	})
-}
-
 // carriers are the waiting callers whose contexts carry the same guard.
 type carriers struct {
 	guard   *Guard
@@ -124,7 +88,7 @@ func (n *nesting) add(w *waiter) {
 // remove stops tracking a caller, and forgets each guard that no other waiting caller carries.
 func (n *nesting) remove(w *waiter) {
 	delete(n.fresh, w)
-	for _, g := range w.outerHere {
+	for _, g := range w.outer {
 		if c := n.carried[g.Owner()]; c != nil {
 			delete(c.waiters, w)
 			if len(c.waiters) == 0 {
@@ -143,15 +107,15 @@ func (n *nesting) index(set *Set) {
 	for w := range n.fresh {
 		delete(n.fresh, w)
 		limitedWait := !w.Until.IsZero()
-		if set != nil && limitedWait && !set.coveredBy(w.outerHere) {
+		if set != nil && limitedWait && !set.coveredBy(w.outer) {
 			continue
 		}
 
-		for _, g := range w.outerHere {
+		for _, g := range w.outer {
 			if set != nil && !set.has(g.Name()) {
 				continue
 			}
-			if set != nil && w.background && !set.coveredBy(w.outerHere) {
+			if set != nil && w.background && !set.coveredBy(w.outer) {
 				n.unsure = true // lets [waitList.warnNested] warn of a possible deadlock
 				break
 			}
@@ -165,6 +129,9 @@ func (n *nesting) index(set *Set) {
 }
 
 // covers reports whether the waiting callers together hold all names of the set.
+//
+// It also counts the guards of other clients, because those may share this client's table. Only a read could tell, and
+// that read would delay callers for whom a name is free.
 func (n *nesting) covers(set *Set) bool {
 	if len(n.carried) < len(set.names) {
 		return false

@@ -14,10 +14,9 @@ type waiter struct {
 	queue.Caller // what the queue's rules know about the call
 	terms
 
-	parent    context.Context // the parent of the guard's context
-	outer     []*Guard        // the guards that the caller's contexts carry
-	outerHere []*Guard        // those of them that may be in this client's store, so that the call could wait for them
-	started   time.Time
+	parent  context.Context // the parent of the guard's context
+	outer   []*Guard        // the guards that the caller's contexts carry
+	started time.Time
 
 	done   chan struct{} // closed by finish
 	result result
@@ -71,9 +70,7 @@ func (c *Client) newWaiter(ctx context.Context, o options, t timing) *waiter {
 		w.parent = w.trace
 	}
 
-	w.outerHere = w.outer
 	if o.set != nil && o.set.hasAnyOf(w.outer) {
-		w.outerHere = o.set.withoutOtherStores(ctx, w.outer)
 		w.background = !endsWithGuard(ctx) && !endsWithGuard(o.parent)
 	}
 	return w

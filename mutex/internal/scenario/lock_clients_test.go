@@ -2,12 +2,15 @@ package scenario_test
 
 import (
 	"context"
+	"math"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/internal/testkit/emptydb"
 	. "github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
@@ -135,46 +138,115 @@ func (unreadable) Get(ctx context.Context, _ string) (store.Lease, error) {
 	return store.Lease{}, &store.UnavailableError{Op: "get", Err: ctx.Err()}
 }
 
-func TestOutageUnderAnotherClientsRWLockIsNotNesting(t *testing.T) {
-	bubble(t, "a read that hangs", func(t *testing.T) {
-		r := newRig(t)
-		outer := r.on(memory.New(), three()).RWLock("catalog", 2)
-		inner := r.on(unreadable{memory.New()}, three()).RWLock("catalog", 2)
+func TestOutageUnderAnotherClientsRWLock(t *testing.T) {
+	const soon = 10 * time.Millisecond
+	for name, test := range map[string]struct {
+		prepare func(*testing.T, *Client) []Option
+		want    error
+		within  time.Duration
+	}{
+		"no limit": {
+			prepare: func(*testing.T, *Client) []Option { return nil },
+			want:    ErrUnavailable,
+			within:  limits.Read,
+		},
+		"one attempt": {
+			prepare: func(*testing.T, *Client) []Option { return []Option{WithWait(0)} },
+			want:    ErrUnavailable,
+			within:  limits.Read,
+		},
+		"a short wait": {
+			prepare: func(*testing.T, *Client) []Option { return []Option{WithWait(soon)} },
+			want:    ErrUnavailable,
+			within:  soon + time.Second,
+		},
+		"the longest wait": {
+			prepare: func(*testing.T, *Client) []Option { return []Option{WithWait(math.MaxInt64)} },
+			want:    ErrUnavailable,
+			within:  limits.Read,
+		},
+		"the parent times out": {
+			prepare: func(t *testing.T, _ *Client) []Option {
+				parent, cancel := context.WithTimeout(t.Context(), soon)
+				t.Cleanup(cancel)
+				return []Option{WithParent(parent)}
+			},
+			want:   context.DeadlineExceeded,
+			within: soon,
+		},
+		"the client closes": {
+			prepare: func(t *testing.T, c *Client) []Option {
+				time.AfterFunc(soon, func() { assert.NoError(t, c.Close(context.Background())) })
+				return nil
+			},
+			want:   ErrClosed,
+			within: soon,
+		},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			r := newRig(t)
+			outer := r.on(memory.New(), three())
+			inner := r.on(unreadable{memory.New()}, three())
 
-		err := outer.Read(t.Context(), func(ctx context.Context) error { return inner.Read(ctx, workFor(0)) })
-		require.ErrorIs(t, err, ErrUnavailable)
+			err := outer.RWLock("catalog", 2).Read(t.Context(), func(ctx context.Context) error {
+				return inner.RWLock("catalog", 2).Read(ctx, workFor(0), test.prepare(t, inner)...)
+			})
+			require.ErrorIs(t, err, test.want)
+			require.LessOrEqual(t, r.at(), test.within)
+			require.Greater(t, r.at(), test.within/2, "a slow store gets time to respond")
+		})
+	}
+}
+
+// forbidden is a store that counts and rejects reads of single rows.
+type forbidden struct {
+	*memory.Store
+	reads atomic.Int32
+}
+
+func (f *forbidden) Get(context.Context, string) (store.Lease, error) {
+	f.reads.Add(1)
+	return store.Lease{}, &MisconfiguredError{Remedy: "grant SELECT"}
+}
+
+func TestPermanentErrorsUnderAnotherClientsRWLock(t *testing.T) {
+	bubble(t, "a missing permission, and then a closed client", func(t *testing.T) {
+		r := newRig(t)
+		outer, err := r.on(memory.New(), three()).Lock(t.Context(), "catalog")
+		require.NoError(t, err)
+		defer outer.Unlock()
+
+		st := &forbidden{Store: memory.New()}
+		c := r.on(st, three())
+		inner := c.RWLock("catalog", 2)
+		require.ErrorIs(t, inner.Read(outer.Context(), workFor(0)), ErrMisconfigured)
+
+		require.NoError(t, c.Close(t.Context()))
+		require.ErrorIs(t, inner.Read(outer.Context(), workFor(0)), ErrClosed)
+		require.EqualValues(t, 1, st.reads.Load(), "a closed client sends nothing")
 	})
 }
 
 func TestSetInsideThatOfAnotherClient(t *testing.T) {
-	// lockThird holds "a" through one client and "b" through another, which then waits for either name.
-	lockThird := func(t *testing.T, outer, inner store.Store) error {
+	// nest holds a slot through one client, and asks for a slot through another.
+	nest := func(t *testing.T, outer, inner store.Store, slots int) error {
 		r := newRig(t)
-		a, err := r.on(outer, three()).Lock(t.Context(), "a")
-		require.NoError(t, err)
-		defer a.Unlock()
-
-		// This rival holds "a" for a while, unless both clients have the same store.
-		_, _ = inner.Acquire(t.Context(), store.Claim{Name: "a", Owner: "rival/1", TTL: 5 * time.Second})
-		time.Sleep(time.Millisecond) // "b" must be the latest lease, which is the one that a survey reports
-
-		c := r.on(inner, three())
-		return c.Do(a.Context(), "b", func(ctx context.Context) error {
-			return c.Any("letters", "a", "b").Do(ctx, workFor(0))
-		})
+		first := r.on(outer, three()).Counted("job", slots)
+		second := r.on(inner, three()).Counted("job", slots)
+		err := first.Do(t.Context(), func(ctx context.Context) error { return second.Do(ctx, workFor(0)) })
+		require.Zero(t, r.at(), "the other client's guard causes no delay")
+		return err
 	}
 
-	bubble(t, "another store", func(t *testing.T) {
-		require.NoError(t, lockThird(t, memory.New(), memory.New()))
+	bubble(t, "the only slot in another store", func(t *testing.T) {
+		require.NoError(t, nest(t, memory.New(), unreadable{memory.New()}, 1))
 	})
-	bubble(t, "the same store", func(t *testing.T) {
+	bubble(t, "a second slot in the same store", func(t *testing.T) {
 		st := memory.New()
-		require.ErrorIs(t, lockThird(t, st, st), ErrNested)
+		require.NoError(t, nest(t, st, unreadable{st}, 2))
 	})
-	bubble(t, "a read that hangs", func(t *testing.T) {
+	bubble(t, "the only slot in the same store", func(t *testing.T) {
 		st := memory.New()
-		began := time.Now()
-		require.ErrorIs(t, lockThird(t, st, unreadable{st}), ErrNested)
-		require.Less(t, time.Since(began), 2*time.Second)
+		require.ErrorIs(t, nest(t, st, unreadable{st}, 1), ErrNested)
 	})
 }
