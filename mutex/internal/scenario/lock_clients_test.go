@@ -249,4 +249,18 @@ func TestSetInsideThatOfAnotherClient(t *testing.T) {
 		st := memory.New()
 		require.ErrorIs(t, nest(t, st, unreadable{st}, 1), ErrNested)
 	})
+	bubble(t, "each client holds one of two names in the same store", func(t *testing.T) {
+		r := newRig(t)
+		st := memory.New()
+		outer, err := r.on(st, three()).Lock(t.Context(), "a")
+		require.NoError(t, err)
+		defer outer.Unlock()
+
+		c := r.on(unreadable{st}, three())
+		err = c.Do(outer.Context(), "b", func(ctx context.Context) error {
+			return c.Any("letters", "a", "b").Do(ctx, workFor(0))
+		})
+		require.ErrorIs(t, err, ErrNested)
+		require.Zero(t, r.at())
+	})
 }
