@@ -61,6 +61,37 @@ func TestDriver(t *testing.T) {
 		assert.Len(t, version, 8)
 	})
 
+	t.Run("times are converted as Microsoft's documentation describes", func(t *testing.T) {
+		_, db := start(t)
+		convert := func(expression string, parameter any) (string, error) {
+			var got time.Time
+			err := db.QueryRowContext(t.Context(), "DECLARE @t DATETIMEOFFSET = "+expression+"; SELECT @t;", parameter).Scan(&got)
+			return got.Format(time.RFC3339Nano), err
+		}
+
+		dateTime := mssql.DateTime1(time.Date(2026, 1, 2, 3, 4, 5, 334_000_000, time.FixedZone("", 3600)))
+		for _, test := range []struct {
+			expression string
+			parameter  any
+			want       string
+		}{
+			{"@p1", "2026-01-02T03:04:05.1234567+05:30", "2026-01-02T03:04:05.1234567+05:30"},
+			{"@p1", "2026-01-02T03:04:05Z", "2026-01-02T03:04:05Z"},
+			{"@p1", dateTime, "2026-01-02T03:04:05.3333333Z"},
+			{"DATEADD(millisecond, 1, @p1)", dateTime, "2026-01-02T03:04:05.3333333Z"},
+			{"DATEADD(millisecond, 2, @p1)", dateTime, "2026-01-02T03:04:05.3366667Z"},
+		} {
+			got, err := convert(test.expression, test.parameter)
+			require.NoError(t, err)
+			assert.Equal(t, test.want, got, "%s with %v", test.expression, test.parameter)
+		}
+
+		_, err := convert("@p1", "2026-02-30T03:04:05Z")
+		assert.Equal(t, int32(241), number(t, err))
+		_, err = convert("@p1", "2026-01-02T03:04:05.123456789Z")
+		assert.ErrorContains(t, err, "not supported by the simulator")
+	})
+
 	t.Run("errors carry the engine's numbers", func(t *testing.T) {
 		_, db := start(t)
 		_, err := db.ExecContext(t.Context(), insert, "job", "a", 30)

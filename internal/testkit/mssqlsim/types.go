@@ -10,7 +10,7 @@ import (
 // wireKinds maps the engine's types to those of the wire. A varchar is sent as nvarchar.
 var wireKinds = map[value.Kind]tds.Kind{
 	value.Bit: tds.Bit, value.Int: tds.Int, value.BigInt: tds.BigInt, value.NVarChar: tds.NVarChar, value.VarChar: tds.NVarChar,
-	value.RowVersion: tds.RowVersion, value.DateTimeOffset: tds.DateTimeOffset, value.DateTime2: tds.DateTime2,
+	value.RowVersion: tds.RowVersion, value.DateTimeOffset: tds.DateTimeOffset, value.DateTime2: tds.DateTime2, value.DateTime: tds.DateTime,
 }
 
 func wireType(t value.Type) tds.Type {

@@ -54,6 +54,10 @@ func (c *compiler) dateAdd(nodes []ast.ScalarExpression, s *scope) (operand, err
 			return nil, err
 		}
 		count := n.(int64) * unit
-		return v.(time.Time).Add(time.Duration(count) * time.Millisecond), nil
+		sum := v.(time.Time).Add(time.Duration(count) * time.Millisecond)
+		if moment.typ.Kind == value.DateTime { // the result has the type of the argument
+			sum = value.RoundDateTime(sum)
+		}
+		return sum, nil
 	}}, nil
 }

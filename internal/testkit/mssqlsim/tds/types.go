@@ -22,6 +22,7 @@ const (
 	DateTimeOffset
 	DateTime2
 	Date
+	DateTime // only for parameters
 )
 
 // Max is the Size of nvarchar(max) and varbinary(max).
@@ -54,7 +55,7 @@ func TypeNVarChar(units int) Type { return Type{Kind: NVarChar, Size: units} }
 func TypeVarBinary(bytes int) Type { return Type{Kind: VarBinary, Size: bytes} }
 
 var kindNames = [...]string{"null", "bit", "tinyint", "smallint", "int", "bigint", "float", "nvarchar", "varbinary",
-	"binary", "timestamp", "uniqueidentifier", "datetimeoffset", "datetime2", "date"}
+	"binary", "timestamp", "uniqueidentifier", "datetimeoffset", "datetime2", "date", "datetime"}
 
 // String returns the type in T-SQL syntax, such as "nvarchar(128)".
 func (t Type) String() string {

@@ -23,6 +23,7 @@ const (
 	tokenFloat      = 0x3E
 	tokenBitN       = 0x68
 	tokenFloatN     = 0x6D
+	tokenDateTimeN  = 0x6F
 	tokenBigInt     = 0x7F
 	tokenVarBinary  = 0xA5
 	tokenBinary     = 0xAD
@@ -37,6 +38,7 @@ const (
 	hundredNanos    = 100
 	offsetBytes     = 2
 	dateBytes       = 3
+	dateTimeBytes   = 8
 	columnNullable  = 1
 	collationLength = 5
 )
@@ -56,6 +58,11 @@ func parseValue(d *decoder) (Type, any, Messages) {
 	case tokenDate:
 		t := Type{Kind: Date}
 		return t, parseTime(d, t, d.take(int(d.uint8()))), nil
+	case tokenDateTimeN:
+		if size := d.uint8(); size != dateTimeBytes {
+			d.fail("datetime of %d bytes", size)
+		}
+		return Type{Kind: DateTime}, parseDateTime(d, d.take(int(d.uint8()))), nil
 	case tokenDateTime2, tokenDTOffset:
 		t := Type{Kind: DateTime2, Scale: int(d.uint8())}
 		if token == tokenDTOffset {
@@ -145,6 +152,22 @@ func parseTime(d *decoder, t Type, b []byte) any {
 		return nil
 	}
 	return time.Unix((days-epochDays)*secondsPerDay+ticks/1e7, ticks%1e7*hundredNanos).In(zone)
+}
+
+// parseDateTime reads a datetime, which consists of the days since 1900 and the time of day in units of 1/300 s. Without
+// bytes it is NULL.
+func parseDateTime(d *decoder, b []byte) any {
+	if len(b) == 0 {
+		return nil
+	}
+	if len(b) != dateTimeBytes {
+		d.fail("datetime of %d bytes", len(b))
+		return nil
+	}
+	days := int32(binary.LittleEndian.Uint32(b))
+	ticks := binary.LittleEndian.Uint32(b[4:])
+	midnight := time.Date(1900, time.January, 1+int(days), 0, 0, 0, 0, time.UTC)
+	return midnight.Add(time.Duration(ticks) * time.Second / 300).Round(hundredNanos)
 }
 
 // parseLong reads a string or binary value, in one piece or in chunks.

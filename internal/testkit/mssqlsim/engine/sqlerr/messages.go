@@ -93,6 +93,11 @@ func Overflow(typ string) *Error {
 	return New(8115, "Arithmetic overflow error converting expression to data type %s.", typ).With(16, 2)
 }
 
+// BadTime is the error for a string that is not a valid time.
+func BadTime() *Error {
+	return New(241, "Conversion failed when converting date and/or time from character string.").Ends(EndsTransaction)
+}
+
 // NoConversion is the error for two types that cannot be converted into each other.
 func NoConversion(from, to string) *Error {
 	return New(206, "Operand type clash: %s is incompatible with %s", from, to).With(16, 2).Ends(EndsCompilation)

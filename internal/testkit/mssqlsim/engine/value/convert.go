@@ -10,12 +10,14 @@ import (
 )
 
 // Convertible reports whether the simulator can convert between two types: strings, integers and times among
-// themselves, a string to its bytes, and a rowversion to a bigint.
+// themselves, a string to its bytes or to a datetimeoffset, and a rowversion to a bigint.
 func Convertible(from, to Type) bool {
 	switch {
 	case from.Kind == Null || from.Kind == to.Kind:
 		return true
 	case to.Kind == BigInt && from.Kind == RowVersion, to.Kind == VarBinary && from.Kind == NVarChar:
+		return true
+	case to.Kind == DateTimeOffset && from.IsString():
 		return true
 	}
 	return from.IsString() && to.IsString() || from.IsNumber() && to.IsNumber() || from.IsTime() && to.IsTime()
@@ -28,6 +30,9 @@ func Convert(v any, from, to Type) (any, error) {
 	case nil:
 		return nil, nil
 	case string:
+		if to.Kind == DateTimeOffset {
+			return parseDateTimeOffset(x)
+		}
 		if to.Kind != VarBinary {
 			return cut(x, to), nil
 		}
@@ -60,7 +65,7 @@ func Convert(v any, from, to Type) (any, error) {
 		return n, nil
 	case time.Time:
 		if from.Kind != to.Kind {
-			// datetime2 keeps the local time and loses the offset. Converted back, the offset is +00:00.
+			// datetime2 keeps the local time and loses the offset. A time without an offset gets the offset +00:00.
 			_, offset := x.Zone()
 			x = x.UTC().Add(time.Duration(offset) * time.Second)
 		}

@@ -15,6 +15,7 @@ const (
 	Bit
 	Int
 	BigInt
+	DateTime // only for parameters, and for what DATEADD computes from them
 	DateTime2
 	DateTimeOffset
 )
@@ -56,11 +57,11 @@ func (t Type) IsString() bool { return t.Kind == NVarChar || t.Kind == VarChar }
 func (t Type) IsNumber() bool { return t.Kind >= Bit && t.Kind <= BigInt }
 
 // IsTime reports whether values of this type are times.
-func (t Type) IsTime() bool { return t.Kind == DateTime2 || t.Kind == DateTimeOffset }
+func (t Type) IsTime() bool { return t.Kind >= DateTime && t.Kind <= DateTimeOffset }
 
 var kindNames = map[Kind]string{
 	Null: "NULL", VarBinary: "varbinary", RowVersion: "timestamp", VarChar: "varchar", NVarChar: "nvarchar", Bit: "bit", Int: "int", BigInt: "bigint",
-	DateTime2: "datetime2", DateTimeOffset: "datetimeoffset",
+	DateTime: "datetime", DateTime2: "datetime2", DateTimeOffset: "datetimeoffset",
 }
 
 // Name returns the type's name without its size.
@@ -73,7 +74,7 @@ func (t Type) String() string {
 		return t.Name() + "(max)"
 	case t.IsString():
 		return fmt.Sprintf("%s(%d)", t.Name(), t.Size)
-	case t.IsTime():
+	case t.IsTime() && t.Kind != DateTime:
 		return fmt.Sprintf("%s(%d)", t.Name(), t.Scale)
 	}
 	return t.Name()
