@@ -80,6 +80,17 @@ func TestRealServer(t *testing.T) {
 		require.Equal(t, before, options(), "the session's settings are the application's")
 	})
 
+	t.Run("ways to connect", func(t *testing.T) {
+		for _, w := range waysToConnect() {
+			t.Run(w.name, func(t *testing.T) {
+				if err := w.pool(t, dsn).PingContext(t.Context()); err != nil {
+					t.Skip("the driver cannot connect in this way:", err)
+				}
+				w.check(t, db, dsn)
+			})
+		}
+	})
+
 	t.Run("fence at each isolation level", func(t *testing.T) {
 		levels := isolation.Standard
 		if babelfish { // it refuses the two strictest levels by default

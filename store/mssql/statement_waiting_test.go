@@ -155,10 +155,16 @@ func TestHandoff(t *testing.T) {
 }
 
 func TestBatchedStatementsForContendedNames(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble(t, "with exact times", func(t *testing.T) {
 		r := newBatching(t)
 		r.sim.SetPace(mssqlsim.Pace{Request: time.Millisecond})
 		assert.Less(t, requests(r.sim, func() { contendedCases(t, r.Store) }), 150, "for 480 claims")
+	})
+	bubble(t, "with the rounded times of strict encryption", func(t *testing.T) {
+		sim := simulated(t, mssqlsim.Options{Node: engine.Config{OffsetMinutes: 330}}) // such times have no offset either
+		sim.SetPace(mssqlsim.Pace{Request: time.Millisecond})
+		st := ready(t, sim, append(trust(t, sim), "encrypt=strict")...)
+		assert.Less(t, requests(sim, func() { contendedCases(t, st) }), 150, "for 480 claims")
 	})
 }
 

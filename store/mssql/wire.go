@@ -20,6 +20,13 @@ import (
 // one query plan.
 func nvarchar(s string) mssqldb.NVarCharMax { return mssqldb.NVarCharMax(s) }
 
+// exactTime returns a parameter that the server converts to a DATETIMEOFFSET without loss.
+//
+// With encrypt=strict, the driver sends a time.Time as a DATETIME, which is rounded to 1/300 s. The driver's type
+// DateTimeOffset would avoid that, but a wrapper around the driver may reject it. Text works everywhere, and this format of
+// ISO 8601 depends neither on SET DATEFORMAT nor on SET LANGUAGE.
+func exactTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.0000000-07:00") }
+
 // jsonClaim is one claim in the JSON parameter of a batched statement. Each statement uses only some of the fields.
 type jsonClaim struct {
 	Ordinal      int    `json:"i"`

@@ -1,0 +1,179 @@
+package mssql_test
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"database/sql/driver"
+	"net/url"
+	"testing"
+	"time"
+	_ "time/tzdata" // for the parameter timezone
+
+	mssqldb "github.com/microsoft/go-mssqldb"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
+	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
+	"github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/store/mssql"
+)
+
+// TestWaysToConnect runs the whole use of a lock in each way to connect. TestRealServer runs the same rows.
+func TestWaysToConnect(t *testing.T) {
+	t.Parallel()
+	for _, w := range waysToConnect() {
+		t.Run(w.name, func(t *testing.T) {
+			t.Parallel()
+			sim := simtest.Run(t, mssqlsim.Options{})
+			dsn := sim.DSN(trust(t, sim)...)
+			admin := way{openPool: named("sqlserver")}.pool(t, dsn)
+			w.check(t, admin, dsn)
+		})
+	}
+}
+
+// way is one way in which the store and the application connect to the same database.
+type way struct {
+	name       string
+	parameters string // are added to the connection string
+	openStore  func(dsn string, app *sql.DB, cfg mssql.Config) (*mssql.Store, error)
+	openPool   func(dsn string) (*sql.DB, error)
+}
+
+// waysToConnect combines each constructor and driver with each mode of encryption. The options that change how the driver
+// encodes values are combined with the two modes that differ in their encoding.
+func waysToConnect() (ways []way) {
+	open := func(dsn string, _ *sql.DB, cfg mssql.Config) (*mssql.Store, error) { return mssql.Open(dsn, cfg) }
+	borrow := func(_ string, app *sql.DB, cfg mssql.Config) (*mssql.Store, error) { return mssql.New(app, cfg) }
+	openConnector := func(dsn string, _ *sql.DB, cfg mssql.Config) (*mssql.Store, error) {
+		connector, err := mssqldb.NewConnector(dsn)
+		if err != nil {
+			return nil, err
+		}
+		return mssql.OpenConnector(connector, cfg)
+	}
+
+	for _, mode := range []string{"encrypt=disable", "encrypt=false", "encrypt=true", "encrypt=strict"} {
+		ways = append(ways,
+			way{"Open, " + mode, mode, open, named("sqlserver")},
+			way{"Open and the driver name mssql, " + mode, mode, open, named("mssql")},
+			way{"OpenConnector, " + mode, mode, openConnector, named("sqlserver")},
+			way{"New, " + mode, mode, borrow, named("sqlserver")},
+			way{"New and a wrapped driver, " + mode, mode, borrow, wrapped},
+		)
+	}
+	for _, mode := range []string{"encrypt=true", "encrypt=strict"} {
+		for _, option := range []string{"timezone=Asia/Kolkata", "guid conversion=true", "columnencryption=true", "packet size=2048"} {
+			ways = append(ways, way{option + ", " + mode, mode + "&" + option, open, named("sqlserver")})
+		}
+	}
+	return ways
+}
+
+func named(driverName string) func(string) (*sql.DB, error) {
+	return func(dsn string) (*sql.DB, error) { return sql.Open(driverName, dsn) }
+}
+
+func wrapped(dsn string) (*sql.DB, error) {
+	connector, err := mssqldb.NewConnector(dsn)
+	if err != nil {
+		return nil, err
+	}
+	return sql.OpenDB(hidingConnector{connector}), nil
+}
+
+// hidingConnector hides the driver's CheckNamedValue, as some tracing libraries do. database/sql then converts each
+// parameter to one of its own types, or rejects it.
+type hidingConnector struct{ driver.Connector }
+
+func (c hidingConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	type basicConn interface {
+		driver.Conn
+		driver.ConnBeginTx
+	}
+	conn, err := c.Connector.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return struct{ basicConn }{conn.(basicConn)}, nil
+}
+
+// dsn adds the way's parameters to a connection string, or replaces those that it has.
+func (w way) dsn(t *testing.T, base string) string {
+	address, err := url.Parse(base)
+	require.NoError(t, err)
+	added, err := url.ParseQuery(w.parameters)
+	require.NoError(t, err)
+
+	query := address.Query()
+	for name := range added {
+		query.Set(name, added.Get(name))
+	}
+	address.RawQuery = query.Encode()
+	return address.String()
+}
+
+// pool opens the application's pool.
+func (w way) pool(t *testing.T, base string) *sql.DB {
+	db, err := w.openPool(w.dsn(t, base))
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
+	return db
+}
+
+// check lets two clients contend for a name, and commit one after the other. A third transaction has lost its lock, and
+// must not commit.
+func (w way) check(t *testing.T, admin *sql.DB, base string) {
+	const name = "invoice/größe 😼"
+	ctx := t.Context()
+	app := w.pool(t, base)
+	cfg := mssql.Config{Schema: "leasehold_test", Table: "Ways" + rand.Text()}
+	leases := "leasehold_test." + cfg.Table
+	payments := leases + "Payments"
+
+	connect := func() *mssql.Store {
+		st, err := w.openStore(w.dsn(t, base), app, cfg)
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, st.Close()) })
+		require.NoError(t, st.EnsureSchema(ctx))
+		return st
+	}
+	st := connect()
+	exec(t, admin, "CREATE TABLE "+payments+" (Cents INT NOT NULL)")
+	t.Cleanup(func() { exec(t, admin, "DROP TABLE "+payments+"; DROP TABLE "+leases) })
+	pay := func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, "INSERT INTO "+payments+" (Cents) VALUES (100)")
+		return err
+	}
+
+	waiting := make(chan struct{})
+	first := client(t, st, mutex.Config{TTL: time.Hour})
+	second := client(t, connect(), mutex.Config{TTL: time.Hour, Hooks: mutex.Hooks{Waiting: func(mutex.Event) { close(waiting) }}})
+	g, err := first.Lock(ctx, name)
+	require.NoError(t, err)
+	defer g.Unlock()
+
+	rival, failed := errgroup.WithContext(ctx)
+	rival.Go(func() error { return second.DoTx(ctx, app, name, pay) })
+	select {
+	case <-waiting:
+	case <-failed.Done():
+	}
+	assert.NoError(t, g.DoTx(app, pay))
+	require.NoError(t, rival.Wait())
+
+	lost, err := first.Lock(ctx, name)
+	require.NoError(t, err)
+	exec(t, admin, "DELETE FROM "+leases)
+	require.ErrorIs(t, lost.DoTx(app, pay), mutex.ErrLost)
+
+	var paid int
+	require.NoError(t, admin.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+payments).Scan(&paid))
+	assert.Equal(t, 2, paid)
+	for _, f := range st.Diagnose(ctx) {
+		assert.False(t, f.Problem, "%+v", f)
+	}
+}
