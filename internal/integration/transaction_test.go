@@ -84,6 +84,22 @@ func TestFenceRejectsATransactionOfAnotherProduct(t *testing.T) {
 	}
 }
 
+// The manual names this driver for Microsoft Entra ID, and says that package leasehold registers it. The simulator has no
+// access tokens, so the test logs in with a password.
+func TestDoTxWorksUnderTheDriverNameOfAzureSQL(t *testing.T) {
+	t.Parallel()
+	dsn := simtest.Run(t, mssqlsim.Options{}).DSN()
+	db, err := sql.Open("azuresql", dsn)
+	require.NoError(t, err)
+	defer db.Close()
+
+	err = open(t, dsn, leasehold.Config{}).DoTx(t.Context(), db, "job", func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, "SELECT @p1", 1)
+		return err
+	})
+	require.NoError(t, err)
+}
+
 func TestKitFencesTransactionsOfPgx(t *testing.T) {
 	kit, tx := mutextest.New(t, mutex.Config{}), struct{ pgx.Tx }{}
 	g, err := kit.Client.Lock(t.Context(), "job")
