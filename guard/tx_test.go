@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -79,6 +81,93 @@ func TestDoTxNamesTheCauseOfAFailure(t *testing.T) {
 			assert.NotEqual(t, progress.Unknown, progress.Of(err))
 			assert.Equal(t, test.step, last)
 			assert.Zero(t, db.Commits.Load())
+		})
+	}
+}
+
+func TestDoTxReportsADeadlineAsADeadline(t *testing.T) {
+	ended := fmt.Errorf("%w transaction: %w", store.ErrInvalid, sql.ErrTxDone)
+	timedOut := &store.UnavailableError{Op: "fence", Err: context.DeadlineExceeded}
+	both := &store.UnavailableError{Op: "fence", Err: errors.Join(context.DeadlineExceeded, context.Canceled)}
+	declined := errors.New("declined")
+	inDoubt := &store.UnavailableError{Op: "commit", Unclear: true, Err: context.Canceled}
+
+	for name, test := range map[string]struct {
+		step string // the deadline passes during this step
+		err  error  // its result
+		lost bool   // the release finds that the lock was lost
+
+		is, isNot error
+		state     progress.State // at least
+	}{
+		"a canceled begin":              {step: "begin", err: context.Canceled},
+		"a bad connection at the begin": {step: "begin", err: driver.ErrBadConn, is: driver.ErrBadConn},
+		"a closed socket at the begin":  {step: "begin", err: io.EOF, is: io.EOF},
+		"a canceled statement":          {step: "work", err: context.Canceled},
+		"a bad connection in the work":  {step: "work", err: driver.ErrBadConn, is: driver.ErrBadConn},
+		"a rollback during the work":    {step: "work", err: sql.ErrTxDone, is: sql.ErrTxDone},
+		"the work wraps the error":      {step: "work", err: errors.Join(declined, context.Canceled), is: declined},
+		"a nested commit is in doubt":   {step: "work", err: inDoubt, is: store.ErrUnclear, state: progress.Unknown},
+		"the work ignores the deadline": {step: "work"},
+		"the lock is lost too":          {step: "work", err: driver.ErrBadConn, lost: true, is: store.ErrLost},
+		"a rollback before the fence":   {step: "fence", err: ended, isNot: store.ErrInvalid},
+		"a canceled fence":              {step: "fence", err: both},
+		"a fence without a response":    {step: "fence", err: timedOut, is: store.ErrUnavailable},
+		"just after the fence":          {step: "fence", isNot: store.ErrUnclear},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			run := func(step string) error {
+				if step != test.step {
+					return nil
+				}
+				<-ctx.Done()
+				synctest.Wait()
+				return test.err
+			}
+			db := emptydb.Open(t)
+			db.OnBegin = func() error { return run("begin") }
+			grant := Grant{Name: "job", Sent: Now(), TTL: time.Hour, Fence: func(context.Context, any) error { return run("fence") }}
+			if test.lost {
+				grant.Release = func(context.Context) error { return store.ErrLost }
+			}
+			g, _ := New(ctx, grant)
+
+			err := g.DoTx(db.DB, func(context.Context, *sql.Tx) error { return run("work") })
+
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			assert.NotErrorIs(t, err, context.Canceled)
+			assert.NotErrorIs(t, err, test.isNot)
+			if test.is != nil {
+				assert.ErrorIs(t, err, test.is)
+			} else {
+				assert.NotContains(t, err.Error(), "canceled")
+			}
+			assert.GreaterOrEqual(t, progress.Of(err), test.state)
+			assert.Zero(t, db.Commits.Load())
+		})
+	}
+}
+
+// lateTimer is a context whose timer has not fired yet.
+type lateTimer struct {
+	context.Context
+	deadline time.Time
+}
+
+func (c lateTimer) Deadline() (time.Time, bool) { return c.deadline, true }
+
+func TestDoTxReportsADeadlineThatASocketNoticesFirst(t *testing.T) {
+	for left, passed := range map[time.Duration]bool{0: true, time.Nanosecond: false} {
+		bubble(t, fmt.Sprint(left, " left"), func(t *testing.T) {
+			db := emptydb.Open(t)
+			db.OnBegin = func() error { return &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded} }
+
+			err := newFencedGuard(lateTimer{t.Context(), time.Now().Add(left)}).DoTx(db.DB, writeNothing)
+
+			require.ErrorIs(t, err, os.ErrDeadlineExceeded)
+			assert.Equal(t, passed, errors.Is(err, context.DeadlineExceeded))
 		})
 	}
 }

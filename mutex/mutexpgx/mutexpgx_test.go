@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/mutex"
@@ -61,6 +62,18 @@ func TestDoTx(t *testing.T) {
 			require.Panics(t, func() { _ = do(func() error { panic("work") }) })
 			require.ErrorIs(t, do(func() error { kit.Lose("job"); return nil }), mutex.ErrLost)
 			require.Equal(t, []string{"rollback", "rollback", "rollback"}, db.ends)
+		},
+		"a deadline is reported as a deadline": func(t *testing.T, kit *mutextest.Kit, db *fake) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			queryCanceled := &pgconn.PgError{Code: "57014"} // the response to a cancel request of pgx
+			err := mutexpgx.DoTx(ctx, kit.Client, db, "job", func(ctx context.Context, _ pgx.Tx) error {
+				<-ctx.Done()
+				return queryCanceled
+			})
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			require.ErrorIs(t, err, queryCanceled)
+			require.Equal(t, []string{"rollback"}, db.ends)
 		},
 		"the commit outlasts the context, but not for ever": func(t *testing.T, kit *mutextest.Kit, db *fake) {
 			ctx, cancel := context.WithCancel(t.Context())
