@@ -13,7 +13,7 @@ const insertAfterWaitSQL = head + declareRow + `,
 	@done INT;
 BEGIN TRANSACTION;
 INSERT INTO {table} ({columns})
-SELECT @name, @owner, @now, @now, {@now + @p3}, @p4
+SELECT @name, @owner, @now, @now, {@now + @p3}, {metadata}
 WHERE NOT EXISTS (
 	SELECT 1
 	FROM {table} WITH (NOLOCK)
@@ -53,7 +53,7 @@ SET OwnerInstanceId = @owner,
 	AcquiredAtUtc = @now,
 	RenewedAtUtc = @now,
 	ExpiresAtUtc = {@now + @p3},
-	Metadata = @p4
+	Metadata = {metadata}
 WHERE LeaseName = @name
 	AND {expiry} > @now
 	AND CAST(OwnerInstanceId AS VARBINARY(256)) = CAST(@before AS VARBINARY(256))

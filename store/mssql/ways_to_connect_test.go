@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"net/url"
+	"slices"
 	"testing"
 	"time"
 	_ "time/tzdata" // for the parameter timezone
@@ -17,6 +18,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
+	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -30,9 +32,16 @@ func TestWaysToConnect(t *testing.T) {
 			sim := simtest.Run(t, mssqlsim.Options{})
 			dsn := sim.DSN(trust(t, sim)...)
 			admin := way{openPool: named("sqlserver")}.pool(t, dsn)
+			untypedNulls := sim.Wire.Inject(tds.Fault{Match: tds.Match{Func: hasUntypedNull}, Place: tds.AtRequest})
+
 			w.check(t, admin, dsn)
+			assert.Zero(t, untypedNulls.Count(), "Babelfish closes the connection after such a parameter")
 		})
 	}
+}
+
+func hasUntypedNull(s tds.Subject) bool {
+	return slices.ContainsFunc(s.Request.Params, func(p tds.Param) bool { return p.Type.Kind == tds.Null })
 }
 
 // way is one way in which the store and the application connect to the same database.
@@ -128,7 +137,8 @@ func (w way) pool(t *testing.T, base string) *sql.DB {
 // must not commit.
 func (w way) check(t *testing.T, admin *sql.DB, base string) {
 	const name = "invoice/größe 😼"
-	ctx := t.Context()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
 	app := w.pool(t, base)
 	cfg := mssql.Config{Schema: "leasehold_test", Table: "Ways" + rand.Text()}
 	leases := "leasehold_test." + cfg.Table
