@@ -58,6 +58,27 @@ func TestRefusals(t *testing.T) {
 		require.NoError(t, guards[0].Unlock())
 	})
 
+	bubble(t, "callers that arrive during a cleanup learn who holds the name", func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(three())
+		holder := mustLock(t, r.healthy(three()), "job")
+		r.faults.Add(faultstore.Fault{Ops: faultstore.All, Delay: 4 * time.Millisecond})
+		_, err := c.Lock(t.Context(), "job", WithWait(100*time.Millisecond))
+		require.ErrorIs(t, err, ErrHeld)
+
+		// The client is now deleting that caller's next-waiter row.
+		var patient sync.WaitGroup
+		defer patient.Wait()
+		defer holder.Unlock()
+		patient.Go(func() { assert.NoError(t, c.Do(t.Context(), "job", workFor(0))) })
+		synctest.Wait()
+		_, err = c.TryLock(t.Context(), "job")
+
+		var held *HeldError
+		require.ErrorAs(t, err, &held)
+		assert.Equal(t, holder.Owner(), held.Lease.Owner)
+	})
+
 	bubble(t, "TryLock is refused if another process is next in line, even if the name is free", func(t *testing.T) {
 		r := newRig(t)
 		holder := mustLock(t, r.healthy(three()), "job")
