@@ -22,8 +22,8 @@ import (
 
 // TestRandomHistoriesServeEverybody lets three processes use Lock, sets, LockAll, readers and writers on the same
 // names. At first, calls to the store fail, hang and lose their responses. Holders must always exclude each other, and
-// the number of calls must stay bounded. When the faults are over, nobody may starve, and no free name may go
-// unnoticed.
+// the number of calls must stay bounded. When the faults are over, nobody may starve, no free name may go
+// unnoticed, and a limited wait may fail only with ErrHeld.
 func TestRandomHistoriesServeEverybody(t *testing.T) {
 	for seed := range pace.ExhaustiveOrQuick[uint64](30, 2) { // one seed for each number of readers
 		bubble(t, fmt.Sprintf("seed %d", seed), func(t *testing.T) {
@@ -136,16 +136,18 @@ func (h *mixedUse) at() time.Duration { return time.Since(h.start) }
 func (h *mixedUse) call(c *Client) {
 	ctx, cancel := context.WithCancel(h.t.Context())
 	defer cancel()
-	opts, limited := []Option{WithMetadata(fmt.Sprint(h.draw(2)))}, true
+	opts := []Option{WithMetadata(fmt.Sprint(h.draw(2)))}
+	var mayFailWith error // once the faults are over
 	switch h.draw(8) {
 	case 0:
 		opts = append(opts, WithWait(0))
+		mayFailWith = ErrHeld
 	case 1:
 		opts = append(opts, WithWait(h.upTo(time.Second)))
+		mayFailWith = ErrHeld
 	case 2:
 		defer time.AfterFunc(h.upTo(time.Second), cancel).Stop()
-	default:
-		limited = false
+		mayFailWith = context.Canceled
 	}
 	names, rw := slotNames("job", 4), c.RWLock("catalog", h.readers)
 	name, w := names[h.draw(len(names))], &wish{since: time.Now()}
@@ -193,8 +195,9 @@ func (h *mixedUse) call(c *Client) {
 	}
 	h.set(func() { h.waits[w] = true })
 	defer h.set(func() { delete(h.waits, w) })
-	if healthy, err := h.at() > recovered, do(); healthy && !limited {
-		assert.NoError(h.t, err, w.what)
+	healthy := h.at() > recovered
+	if err := do(); healthy && err != nil {
+		assert.ErrorIs(h.t, err, mayFailWith, w.what)
 	}
 }
 
