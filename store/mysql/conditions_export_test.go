@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql/driver"
 	"strings"
+	"sync"
 )
 
 // StopSweeps keeps a Store from starting sweeps.
@@ -15,12 +16,17 @@ func (s *Store) Sweep(ctx context.Context) { s.sweep(ctx) }
 // OpenStepwise is like OpenRewriting, but the Store sends each batch in parts. It calls pause before each statement on
 // the table of leases, and does not wait for locked rows.
 func OpenStepwise(address string, rewrite func(text string) string, pause func()) (*Store, error) {
-	return open(address, Config{}, func(to connector) driver.Connector { return stepper{rewriter{to, rewrite}, pause} })
+	turn := new(sync.Mutex)
+	return open(address, Config{}, func(to connector) driver.Connector { return stepper{rewriter{to, rewrite}, pause, turn} })
 }
 
 type stepper struct {
 	rewriter
 	pause func()
+
+	// turn lets one session send at a time. A Release of several claims can use two sessions, and the second one would
+	// otherwise lock rows while the test believes that the call has paused.
+	turn *sync.Mutex
 }
 
 func (s stepper) Connect(ctx context.Context) (driver.Conn, error) {
@@ -28,12 +34,13 @@ func (s stepper) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return stepping{conn.(rewriting), s.pause}, nil
+	return stepping{conn.(rewriting), s.pause, s.turn}, nil
 }
 
 type stepping struct {
 	rewriting
 	pause func()
+	turn  *sync.Mutex
 }
 
 // divisible removes MariaDB's compound statements, which MySQL ignores too, and the timeout for a frozen client.
@@ -53,6 +60,9 @@ var inCompany = strings.NewReplacer(
 )
 
 func (s stepping) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
+	s.turn.Lock()
+	defer s.turn.Unlock()
+
 	text = inCompany.Replace(divisible.Replace(text))
 	part := ""
 	for statement := range strings.SplitAfterSeq(text, ";") {
