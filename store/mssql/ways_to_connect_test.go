@@ -6,6 +6,8 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"net/url"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -38,6 +40,14 @@ func TestWaysToConnect(t *testing.T) {
 			assert.Zero(t, untypedNulls.Count(), "Babelfish closes the connection after such a parameter")
 		})
 	}
+}
+
+// trust returns the connection parameters with which the driver trusts the certificate of a server.
+func trust(t testing.TB, sim *mssqlsim.Server) []string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "authority.pem")
+	require.NoError(t, os.WriteFile(file, sim.Wire.Authority(), 0o600))
+	return []string{"certificate=" + file, "hostNameInCertificate=localhost"}
 }
 
 func hasUntypedNull(s tds.Subject) bool {

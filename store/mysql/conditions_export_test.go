@@ -10,9 +10,6 @@ import (
 // StopSweeps keeps a Store from starting sweeps.
 func (s *Store) StopSweeps() { s.sweeper.Stop() }
 
-// Sweep is one step of a sweep.
-func (s *Store) Sweep(ctx context.Context) { s.sweep(ctx) }
-
 // OpenStepwise is like OpenRewriting, but the Store sends each batch in parts. It calls pause before each statement on
 // the table of leases, and does not wait for locked rows.
 func OpenStepwise(address string, rewrite func(text string) string, pause func()) (*Store, error) {

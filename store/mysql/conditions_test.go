@@ -43,7 +43,7 @@ func runRaces(t *testing.T, prepare func(*mysql.Store)) {
 		DB:        h.db(),
 		Table:     "leasehold_leases",
 		LockAll:   "SELECT owner FROM leasehold_leases FOR UPDATE NOWAIT",
-		Sweep:     s.Sweep,
+		Sweep:     s.SweepAll,
 		StepClock: func(d time.Duration) { h.micros.Add(d.Microseconds()) },
 		Stepper:   stepper,
 	}.Test(t)
