@@ -19,7 +19,8 @@ import (
 // Close shuts the client down gracefully. It cancels the contexts of all guards, and ends the waits of all callers,
 // with [ErrClosed]. Then it waits until every guard is unlocked or lost, or until ctx is done. Meanwhile the locks are
 // still renewed, for at most [Config].Drain, so that the work can stop under their protection. Close never deletes the
-// row of work that is still running. Unlock still works after Close has returned, but gives up after 100 ms.
+// row of work that is still running. After Close has returned, Unlock gives up after 100 ms. If Close has closed the store,
+// as it does for a client from leasehold.Open, Unlock fails instead, and the row expires.
 //
 // A guard that is never unlocked is lost only after Drain and the rest of its trust window, which is almost a minute by
 // default. So unlock a lock that the program holds for its lifetime, or give ctx a deadline.
