@@ -2,7 +2,8 @@
 //
 // Each directory in testdata is named after the commit of the release that wrote its files. Never edit them.
 //
-//   - api.go uses every exported name of the release. The command tools/useapi generates it.
+//   - api.go uses every exported name of the release. The command tools/useapi generates it. A release has one only if
+//     it checks something that no other api.go does.
 //   - program.go uses the packages as a user does, and checks the results.
 //   - sqlite.db is a store. postgres.sql is the pg_dump of one, and mysql.sql its mariadb-dump. sqlserver.sql is the
 //     script that created the table.
