@@ -125,7 +125,7 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 // checkWritable returns an error if a file cannot be opened for writing.
 func checkWritable(path string) error {
 	_, statErr := os.Stat(path)
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644) //nolint:gosec // the picture is not secret
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
 	if err != nil {
 		return err
 	}

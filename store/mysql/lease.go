@@ -85,7 +85,7 @@ func (s *Store) renew(ctx context.Context, claims []store.Claim) ([]store.Result
 	// renewed.
 	hurried := slices.ContainsFunc(valid, func(i int) bool { return results[i].Err == nil && claims[i].TTL < ampleTTL })
 	if len(skipped) > 0 && !hurried {
-		n := rand.IntN(len(skipped)) //nolint:gosec // the choice is random so that each row gets its turn
+		n := rand.IntN(len(skipped)) // the choice is random so that each row gets its turn
 		_, _ = renew(s.lockedRenewal, skipped[n])
 		skipped = slices.Delete(skipped, n, n+1)
 		if len(skipped) > 0 {

@@ -276,7 +276,7 @@ WHERE name = '%[2]s'`, t, name, literal(t.String()))
 // that the primary has lost them. The primary may still commit for other users, or a moment later. If the test failed, a
 // scan would overlook one side of a split brain and grant locks on the other side.
 func (p *pool) testCommit(ctx context.Context, conn *pgconn.PgConn) error {
-	name := fmt.Sprint("leasehold/probe/", rand.Uint64()) //nolint:gosec // it only keeps tests from waiting for each other
+	name := fmt.Sprint("leasehold/probe/", rand.Uint64()) // a random name keeps tests from waiting for each other
 	err := conn.Exec(ctx, testCommitSQL(p.table, name)).Close()
 	switch {
 	case err != nil && mayBeApplied(err):

@@ -51,7 +51,7 @@ func (m mockEntra) Do(r *http.Request) (*http.Response, error) {
 	if r.URL.Host != m.Listener.Addr().String() {
 		return nil, fmt.Errorf("%s is not the mock", r.URL.Host)
 	}
-	return m.Client().Do(r) //nolint:gosec // the host was checked above
+	return m.Client().Do(r)
 }
 
 func TestEntraThatIsDownIsAnOutage(t *testing.T) {

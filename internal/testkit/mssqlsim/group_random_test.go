@@ -21,7 +21,7 @@ func TestGroupConverges(t *testing.T) {
 	pace.Long(t)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
-	random := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // no secrets here
+	random := rand.New(rand.NewPCG(seed, 0))
 	g, db := group(t, mssqlsim.GroupOptions{SessionTimeout: 2 * time.Millisecond, Nodes: []mssqlsim.NodeOptions{
 		{Name: "a"}, {Name: "b"}, {Name: "c", Mode: mssqlsim.Asynchronous}, {Name: "d"},
 	}})

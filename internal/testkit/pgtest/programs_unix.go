@@ -18,7 +18,7 @@ var usualDirectories = []string{"/usr/lib/postgresql/*/bin", "/usr/pgsql-*/bin",
 // PostgreSQL refuses to run as root.
 var account = sync.OnceValues(func() (*syscall.Credential, error) {
 	if os.Getuid() != 0 {
-		return nil, nil //nolint:nilnil // nil means this user
+		return nil, nil // nil means this user
 	}
 	for _, name := range []string{"postgres", "nobody"} {
 		u, err := user.Lookup(name)

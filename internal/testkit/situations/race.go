@@ -91,7 +91,7 @@ type raceRun struct {
 // run makes the rival's change at the first possible step of the call, from earliest on, and returns that step. Step zero
 // is before the call.
 func (r *raceRun) run(race race, call raceCall, earliest int) (changedAt int) {
-	_, err := r.DB.ExecContext(r.t.Context(), "DELETE FROM "+r.Table) //nolint:gosec // the test names the table
+	_, err := r.DB.ExecContext(r.t.Context(), "DELETE FROM "+r.Table)
 	r.NoError(err)
 	defer r.endFence()
 

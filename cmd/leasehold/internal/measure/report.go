@@ -226,5 +226,5 @@ func (r Report) WriteSVG(file string) error {
 	if err := picture.Write(&out); err != nil {
 		return err
 	}
-	return os.WriteFile(file, out.Bytes(), 0o644) //nolint:gosec // the picture is not secret
+	return os.WriteFile(file, out.Bytes(), 0o644)
 }

@@ -158,7 +158,7 @@ func (c *compiler) throw(n *ast.ThrowStatement) (body, error) {
 		if number < 50000 {
 			return sqlerr.New(35100, "Error number %d in the THROW statement is outside the valid range. Specify an error number in the valid range of 50000 to 2147483647.", number).With(16, 10)
 		}
-		e := sqlerr.New(int32(number), "%s", text).With(16, uint8(state)) //nolint:gosec // an int, and a state is a byte
+		e := sqlerr.New(int32(number), "%s", text).With(16, uint8(state))
 		return e.Ends(sqlerr.EndsBatch)
 	}, nil
 }

@@ -29,7 +29,7 @@ type step func(f *frame) (flow, error)
 // frame is a running batch.
 type frame struct {
 	session *Session
-	ctx     context.Context //nolint:containedctx // a frame lives as long as its request
+	ctx     context.Context // a frame lives as long as its request
 	sink    Sink
 	vars    []any
 	tables  []*localTable

@@ -61,7 +61,7 @@ func (e Error) Ends(scope Scope) *Error {
 // At returns a copy with a line, unless it has one.
 func (e Error) At(line int) *Error {
 	if e.Line == 0 {
-		e.Line = int32(line) //nolint:gosec // a batch has fewer lines
+		e.Line = int32(line)
 	}
 	return &e
 }

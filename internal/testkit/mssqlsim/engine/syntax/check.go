@@ -67,7 +67,7 @@ func (c *checker) walkNode(v reflect.Value) error {
 		}
 	}
 	if leaf(name) {
-		f := v.FieldByName("Fragment").Interface().(ast.Fragment) //nolint:forcetypeassert // every leaf has one
+		f := v.FieldByName("Fragment").Interface().(ast.Fragment) // every leaf has one
 		c.covered[f.StartOffset] = max(c.covered[f.StartOffset], f.EndOffset())
 	}
 	return nil

@@ -67,7 +67,7 @@ func foldWords(s string) []uint16 {
 			out = append(out, 'f', 'l')
 			continue
 		}
-		out = append(out, uint16(unicode.ToLower(unicode.ToUpper(r)))) //nolint:gosec // at most U+FFFF
+		out = append(out, uint16(unicode.ToLower(unicode.ToUpper(r))))
 	}
 	return out
 }
@@ -105,7 +105,7 @@ func (c Collation) Key(s string) string {
 	}
 	key := make([]byte, 0, 2*len(folded))
 	for _, unit := range folded {
-		key = append(key, byte(unit>>8), byte(unit)) //nolint:gosec // two halves
+		key = append(key, byte(unit>>8), byte(unit))
 	}
 	return string(key)
 }

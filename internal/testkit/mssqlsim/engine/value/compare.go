@@ -37,7 +37,7 @@ func bit(b bool) int64 {
 func Key(c Collation, v any) string {
 	switch x := v.(type) {
 	case int64:
-		return string(binary.BigEndian.AppendUint64(nil, uint64(x)^1<<63)) //nolint:gosec // the sign bit is the point
+		return string(binary.BigEndian.AppendUint64(nil, uint64(x)^1<<63))
 	case string:
 		return c.Key(x)
 	}

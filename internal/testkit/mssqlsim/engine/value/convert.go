@@ -50,7 +50,7 @@ func Convert(v any, from, to Type) (any, error) {
 		switch {
 		case to.Kind == Bit:
 			return x != 0, nil
-		case to.Kind == Int && x != int64(int32(x)): //nolint:gosec // that is the question
+		case to.Kind == Int && x != int64(int32(x)):
 			return nil, sqlerr.Overflow("int")
 		}
 		return x, nil
