@@ -67,6 +67,16 @@ func TestPictures(t *testing.T) {
 	}
 }
 
+func TestDecadesAreEquallyWide(t *testing.T) {
+	axis := chart.LogAxis(576e-6, 231e-3, 100, 500)
+	require.Len(t, axis.Ticks, 5)
+	for i, tick := range axis.Ticks {
+		assert.InDelta(t, 100*(i+1), axis.At(tick), 0.01, "the tick at %v", tick)
+	}
+
+	assert.InDelta(t, 100, chart.LogAxis(0, 1, 100, 500).At(0), 0.01, "a time of zero stands at the first tick")
+}
+
 func TestNumbers(t *testing.T) {
 	for v, want := range map[float64]string{
 		0: "0", 0.00025: "250 µs", 0.0013: "1.3 ms", 0.9999: "1 s", 1: "1 s", 42.4: "42 s", -0.3: "-300 ms", 12345: "12,345 s",
