@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/aaravsoft/leasehold => ../
 
 require (
-	github.com/aaravsoft/leasehold v0.0.0-20261226013213-be9077f3cfc8
+	github.com/aaravsoft/leasehold v0.0.0-20261231055604-12b5b32b31d8
 	github.com/prometheus/client_golang v1.25.0
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/otel v1.48.0
