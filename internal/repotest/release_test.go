@@ -18,7 +18,7 @@ type release struct {
 
 var (
 	releaseHeading = regexp.MustCompile(`(?m)^## (\d\S*)\n\n(?:(\d{4}-\d\d-\d\d), commit (\w+))?`)
-	requirement    = regexp.MustCompile(`(?m)^\s*` + regexp.QuoteMeta("github.com/aaravsoft/leasehold") + ` (v\S+)`)
+	requirement    = regexp.MustCompile(`(?m)^\s*` + regexp.QuoteMeta(module) + ` (v\S+)`)
 	pseudoVersion  = regexp.MustCompile(`(\d{8})\d{6}-(\w{12})$`)
 )
 
