@@ -79,6 +79,36 @@ func TestRefusals(t *testing.T) {
 		assert.Equal(t, holder.Owner(), held.Lease.Owner)
 	})
 
+	for kind, lock := range map[string]func(context.Context, *Client, ...Option) (*Guard, error){
+		"a name": func(ctx context.Context, c *Client, opts ...Option) (*Guard, error) {
+			return c.Lock(ctx, "job", opts...)
+		},
+		"a set": func(ctx context.Context, c *Client, opts ...Option) (*Guard, error) {
+			return c.Counted("job", 1).Lock(ctx, opts...)
+		},
+	} {
+		bubble(t, "a grant that no caller can use is not reported as an outage: "+kind, func(t *testing.T) {
+			r := newRig(t)
+			c := r.client(three())
+			r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Delay: 4 * time.Millisecond})
+			brief, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			defer cancel()
+			_, err := lock(brief, c, WithMetadata("gone before the grant"))
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+
+			var patient sync.WaitGroup
+			defer patient.Wait()
+			patient.Go(func() {
+				g, err := lock(t.Context(), c)
+				assert.NoError(t, err)
+				assert.NoError(t, g.Do(workFor(time.Second)))
+			})
+			synctest.Wait()
+			_, err = lock(t.Context(), c, WithWait(0))
+			require.ErrorIs(t, err, ErrHeld)
+		})
+	}
+
 	bubble(t, "TryLock is refused if another process is next in line, even if the name is free", func(t *testing.T) {
 		r := newRig(t)
 		holder := mustLock(t, r.healthy(three()), "job")
