@@ -32,7 +32,7 @@ func (g *Guard) beginError(err error) error {
 }
 
 // workError returns the error of a DoTx whose function has returned err. The application's own errors stay unchanged,
-// because it may compare them with ==.
+// because it may compare them with ==. The exception is one that wraps the error of an interrupted statement.
 func (g *Guard) workError(err error) error {
 	if g.contextExplains(err) && g.control.shared.Dialect().Interrupted(err) {
 		return g.withContextError(err)

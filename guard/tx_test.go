@@ -159,16 +159,22 @@ type lateTimer struct {
 func (c lateTimer) Deadline() (time.Time, bool) { return c.deadline, true }
 
 func TestDoTxReportsADeadlineThatASocketNoticesFirst(t *testing.T) {
+	timeout := &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}
 	for left, passed := range map[time.Duration]bool{0: true, time.Nanosecond: false} {
-		bubble(t, fmt.Sprint(left, " left"), func(t *testing.T) {
-			db := emptydb.Open(t)
-			db.OnBegin = func() error { return &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded} }
+		for step, beginErr := range map[string]error{"begin": timeout, "fence": nil} {
+			bubble(t, fmt.Sprint(step, " with ", left, " left"), func(t *testing.T) {
+				db := emptydb.Open(t)
+				db.OnBegin = func() error { return beginErr }
+				grant := Grant{Sent: Now(), TTL: time.Hour, Fence: func(context.Context, any) error { return timeout }}
+				g, _ := New(lateTimer{t.Context(), time.Now().Add(left)}, grant)
 
-			err := newFencedGuard(lateTimer{t.Context(), time.Now().Add(left)}).DoTx(db.DB, writeNothing)
+				err := g.DoTx(db.DB, writeNothing)
 
-			require.ErrorIs(t, err, os.ErrDeadlineExceeded)
-			assert.Equal(t, passed, errors.Is(err, context.DeadlineExceeded))
-		})
+				require.ErrorIs(t, err, timeout)
+				assert.Equal(t, passed, errors.Is(err, context.DeadlineExceeded))
+				assert.Zero(t, db.Commits.Load())
+			})
+		}
 	}
 }
 
