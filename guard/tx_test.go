@@ -150,6 +150,22 @@ func TestDoTxReportsADeadlineAsADeadline(t *testing.T) {
 	}
 }
 
+func TestDoTxReportsACancellationThatCameBeforeTheDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
+		defer hangUp()
+
+		err := newFencedGuard(ctx).DoTx(emptydb.Open(t).DB, func(context.Context, *sql.Tx) error {
+			hangUp()
+			time.Sleep(time.Minute)
+			return driver.ErrBadConn
+		})
+
+		require.ErrorIs(t, err, context.Canceled)
+		assert.NotErrorIs(t, err, context.DeadlineExceeded)
+	})
+}
+
 // lateTimer is a context whose timer has not fired yet.
 type lateTimer struct {
 	context.Context

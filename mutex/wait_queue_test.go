@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/clock"
+	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 )
 
 // TestCallersWhoArriveWhileAGuardIsCreated stops the client after the store has granted a name, and before the guard
@@ -77,4 +78,19 @@ func TestCallersWhoArriveWhileAGuardIsCreated(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestEarlierGrantDoesNotHideAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(Config{})
+		g := mustLock(t, c, "job")
+		time.AfterFunc(time.Second, func() {
+			r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Fail: downError(errDown)})
+			assert.NoError(t, g.Unlock())
+		})
+
+		_, err := c.Lock(t.Context(), "job", WithWait(5*time.Second))
+		require.ErrorIs(t, err, errDown)
+	})
 }

@@ -44,7 +44,7 @@ func (w *world) clone() *world {
 	for _, caller := range w.q.list() {
 		copied := *caller
 		q.joins = caller.number - 1
-		q.Join(caller.joined, &copied)
+		q.Callers.Join(caller.joined, &copied)
 		if caller == q.asker {
 			q.asker = &copied
 		}
