@@ -167,14 +167,10 @@ func replicated(t *testing.T) (store.Store, func()) {
 	standby := primary.Standby(t, "standby", "")
 	s := ready(t, primary.DSN(), postgres.Config{Replicas: []string{primary.DSN(), standby.DSN()}})
 	catchUp := func() {
-		written, err := primary.Ask(t.Context(), "SELECT pg_current_wal_lsn()::text")
-		require.NoError(t, err)
-		exec(t, standby.DSN(), `DO $$ BEGIN
-			PERFORM pg_wal_replay_resume();
-			WHILE pg_last_wal_replay_lsn() < '`+written+`' LOOP PERFORM pg_sleep(0.005); END LOOP;
-			PERFORM pg_wal_replay_pause();
-			WHILE pg_get_wal_replay_pause_state() <> 'paused' LOOP PERFORM pg_sleep(0.005); END LOOP;
-		END $$`)
+		// A single statement must not wait for the replay, because its snapshot could conflict with that replay.
+		exec(t, standby.DSN(), "SELECT pg_wal_replay_resume()")
+		require.NoError(t, standby.CatchUp(t.Context(), primary))
+		exec(t, standby.DSN(), "SELECT pg_wal_replay_pause()") // the standby checks this before it replays each record
 	}
 	catchUp()
 	return s, catchUp

@@ -26,7 +26,7 @@ func (s *Server) Standby(t testing.TB, name, address string) *Server {
 	require.NoError(t, s.copyTo(standby.data))
 	require.NoError(t, standby.follow(cmp.Or(address, s.Address()), name))
 	require.NoError(t, standby.begin())
-	require.NoError(t, standby.catchUp(t.Context(), s))
+	require.NoError(t, standby.CatchUp(t.Context(), s))
 	return standby
 }
 
@@ -62,12 +62,12 @@ func (s *Server) StartAsStandby(ctx context.Context, primary *Server, name, addr
 	if err := s.Up(); err != nil {
 		return err
 	}
-	return s.catchUp(ctx, primary)
+	return s.CatchUp(ctx, primary)
 }
 
-// catchUp waits until a standby has replayed everything that its primary has written. Before that, promoting it may
+// CatchUp waits until a standby has replayed everything that its primary has written. Before that, promoting it may
 // fail.
-func (s *Server) catchUp(ctx context.Context, primary *Server) error {
+func (s *Server) CatchUp(ctx context.Context, primary *Server) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	written, err := primary.Ask(ctx, "SELECT pg_current_wal_lsn()::text")
