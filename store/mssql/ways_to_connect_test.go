@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
+	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
 	"github.com/aaravsoft/leasehold/mutex"
@@ -31,7 +32,8 @@ func TestWaysToConnect(t *testing.T) {
 	for _, w := range waysToConnect() {
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
-			sim := simtest.Run(t, mssqlsim.Options{})
+			westOfUTC := engine.Config{OffsetMinutes: -5 * 60} // a time that loses this offset moves into the past
+			sim := simtest.Run(t, mssqlsim.Options{Node: westOfUTC})
 			dsn := sim.DSN(trust(t, sim)...)
 			admin := way{openPool: named("sqlserver")}.pool(t, dsn)
 			untypedNulls := sim.Wire.Inject(tds.Fault{Match: tds.Match{Func: hasUntypedNull}, Place: tds.AtRequest})
