@@ -5,9 +5,11 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"slices"
+	"strings"
 )
 
 // ErrDisconnected marks the error of a transaction that could not begin because its connection has failed or was
@@ -44,15 +46,35 @@ func (d Rules) CannotConnect(begin error) bool {
 //
 // Plain I/O errors do not count, because err may come from the application's own work.
 func (d Rules) Interrupted(err error) bool {
-	type sqliteError interface {
+	return isAny(err, context.Canceled, sql.ErrTxDone) ||
+		closedByRollback(err) ||
+		hasSQLState(err, postgresCanceled) ||
+		isSQLiteInterrupt(err) ||
+		d.givenUp(err)
+}
+
+// closedByRollback reports whether err is what a transaction's prepared statements and rows return after a rollback.
+// database/sql exports neither error, so only their texts identify them.
+func closedByRollback(err error) bool {
+	text := fmt.Sprint(err)
+	return strings.Contains(text, "sql: statement is closed") || strings.Contains(text, "sql: Rows are closed")
+}
+
+// isSQLiteInterrupt reports whether err is SQLITE_INTERRUPT. It checks the type too, because the application's own errors
+// may have the same method and code.
+func isSQLiteInterrupt(err error) bool {
+	type codedError interface {
 		error
 		Code() int
 	}
-	if reported, ok := errors.AsType[sqliteError](err); ok && reported.Code() == sqliteInterrupted {
-		return true
-	}
 
-	return isAny(err, context.Canceled, sql.ErrTxDone) || hasSQLState(err, postgresCanceled) || d.givenUp(err)
+	coded, ok := errors.AsType[codedError](err)
+	if !ok {
+		return false
+	}
+	name := typeName(coded)
+	fromDriver := name == moderncError || name == glebarezError
+	return fromDriver && coded.Code() == sqliteInterrupted
 }
 
 // givenUp reports whether database/sql or the driver says that it has given up a connection.
