@@ -20,6 +20,9 @@ func (g *Guard) beginError(err error) error {
 		err = g.withContextError(err)
 	case g.control.shared.Dialect().CannotConnect(err):
 		err = fmt.Errorf("%w: %w", dialect.ErrDisconnected, err)
+		if g.deadlinePassed() && g.contextExplains(err) { // a driver's error may hide that the deadline has ended its login
+			err = withDeadline(err)
+		}
 	}
 
 	err = fmt.Errorf("guard: do %q: begin: %w", g.Name(), err)

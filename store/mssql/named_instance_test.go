@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	mssqldb "github.com/microsoft/go-mssqldb"
@@ -117,6 +118,19 @@ func TestNamedInstanceWithoutSQLServerBrowserIsAnOutage(t *testing.T) {
 			require.NoError(t, locks.DoTx(t.Context(), db, "account", noChange))
 		})
 	}
+}
+
+func TestDoTxReportsADeadlineThatPassesWhileSQLServerBrowserIsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &browser{sim: server(t), blocked: true}
+		locks := client(t, ready(t, b.sim), mutex.Config{})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+
+		err := locks.DoTx(ctx, b.pool(t), "account", func(context.Context, *sql.Tx) error { return nil })
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorContains(t, err, "SQLEXPRESS")
+	})
 }
 
 func TestInstanceThatSQLServerBrowserDoesNotKnowBecomesAMisconfiguration(t *testing.T) {
