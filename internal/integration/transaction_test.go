@@ -84,8 +84,8 @@ func TestFenceRejectsATransactionOfAnotherProduct(t *testing.T) {
 	}
 }
 
-// The manual names this driver for Microsoft Entra ID, and says that package leasehold registers it. The simulator has no
-// access tokens, so the test logs in with a password.
+// The manual names this driver for Microsoft Entra ID. The simulator has no access tokens, so the test logs in with a
+// password.
 func TestDoTxWorksUnderTheDriverNameOfAzureSQL(t *testing.T) {
 	t.Parallel()
 	dsn := simtest.Run(t, mssqlsim.Options{}).DSN()
