@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -164,6 +165,40 @@ func TestDoTxReportsACancellationThatCameBeforeTheDeadline(t *testing.T) {
 		require.ErrorIs(t, err, context.Canceled)
 		assert.NotErrorIs(t, err, context.DeadlineExceeded)
 	})
+}
+
+func TestDoTxAddsADeadlineToAnOutageOnlyIfItIsMissing(t *testing.T) {
+	refused := errors.New("the server is full")
+	for name, test := range map[string]struct {
+		err      error
+		hangsUp  bool
+		mentions int
+	}{
+		"the driver hides the deadline":   {err: refused, mentions: 1},
+		"the driver reports the deadline": {err: context.DeadlineExceeded, mentions: 1},
+		"the caller hangs up first":       {err: refused, hangsUp: true},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			ctx, hangUp := context.WithTimeout(t.Context(), time.Second)
+			defer hangUp()
+			db := emptydb.Open(t)
+			db.OnBegin = func() error {
+				if test.hangsUp {
+					hangUp()
+				}
+				<-ctx.Done()
+				synctest.Wait()
+				return test.err
+			}
+			g := newFencedGuard(ctx)
+			g.control.shared.Client = &link.Client{Dialect: dialect.Rules{Outage: func(error) bool { return true }}}
+
+			err := g.DoTx(db.DB, writeNothing)
+
+			require.ErrorIs(t, err, dialect.ErrDisconnected)
+			assert.Equal(t, test.mentions, strings.Count(err.Error(), context.DeadlineExceeded.Error()), err)
+		})
+	}
 }
 
 // lateTimer is a context whose timer has not fired yet.
