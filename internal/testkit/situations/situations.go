@@ -224,13 +224,22 @@ func (b Block) isNamed(t *testing.T, site Site) {
 		assert.Equal(t, b.Table, strings.Contains(text, "the table is blocked"), "%s: %s", who, text)
 	}
 	check("CheckBlocked", checked)
+
+	// The calls overlap only if the whole table is blocked. Otherwise one of them may be committing another row, and the
+	// MySQL store would list its session too, because it cannot see which rows a transaction has locked.
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	calls.Go(func() { check("Diagnose", st.Diagnose(ctx)) })
+	start := func(call func()) {
+		calls.Go(call)
+		if !b.Table {
+			calls.Wait()
+		}
+	}
+	start(func() { check("Diagnose", st.Diagnose(ctx)) })
 	if b.Silent {
 		return
 	}
-	calls.Go(func() {
+	start(func() {
 		_, err := st.Acquire(ctx, claim("job"))
 		check("Acquire", err)
 	})
