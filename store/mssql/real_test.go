@@ -81,7 +81,7 @@ func TestRealServer(t *testing.T) {
 	})
 
 	t.Run("ways to connect", func(t *testing.T) {
-		for _, w := range waysToConnect() {
+		for _, w := range waysToConnect(nil) {
 			t.Run(w.name, func(t *testing.T) {
 				if err := w.pool(t, dsn).PingContext(t.Context()); err != nil {
 					t.Skip("the driver cannot connect in this way:", err)

@@ -20,7 +20,6 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
-	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store/mssql"
@@ -29,13 +28,14 @@ import (
 // TestWaysToConnect runs the whole use of a lock in each way to connect. TestRealServer runs the same rows.
 func TestWaysToConnect(t *testing.T) {
 	t.Parallel()
-	for _, w := range waysToConnect() {
-		t.Run(w.name, func(t *testing.T) {
-			t.Parallel()
+	for _, w := range waysToConnect(&mssql.Network) {
+		bubble(t, w.name, func(t *testing.T) {
+			time.Sleep(1234500 * time.Nanosecond) // fake time starts at a whole second, which no rounding would change
+
 			westOfUTC := engine.Config{OffsetMinutes: -5 * 60} // a time that loses this offset moves into the past
-			sim := simtest.Run(t, mssqlsim.Options{Node: westOfUTC})
+			sim := simulated(t, mssqlsim.Options{Node: westOfUTC})
 			dsn := sim.DSN(trust(t, sim)...)
-			admin := way{openPool: named("sqlserver")}.pool(t, dsn)
+			admin := database(t, sim)
 			untypedNulls := sim.Wire.Inject(tds.Fault{Match: tds.Match{Func: hasUntypedNull}, Place: tds.AtRequest})
 
 			w.check(t, admin, dsn)
@@ -66,44 +66,80 @@ type way struct {
 
 // waysToConnect combines each constructor and driver with each mode of encryption. The options that change how the driver
 // encodes values are combined with the two modes that differ in their encoding.
-func waysToConnect() (ways []way) {
-	open := func(dsn string, _ *sql.DB, cfg mssql.Config) (*mssql.Store, error) { return mssql.Open(dsn, cfg) }
+//
+// If network is nil, the ways use the real network.
+func waysToConnect(network mssqldb.Dialer) (ways []way) {
+	to := route{network}
 	borrow := func(_ string, app *sql.DB, cfg mssql.Config) (*mssql.Store, error) { return mssql.New(app, cfg) }
-	openConnector := func(dsn string, _ *sql.DB, cfg mssql.Config) (*mssql.Store, error) {
-		connector, err := mssqldb.NewConnector(dsn)
-		if err != nil {
-			return nil, err
-		}
-		return mssql.OpenConnector(connector, cfg)
-	}
 
 	for _, mode := range []string{"encrypt=disable", "encrypt=false", "encrypt=true", "encrypt=strict"} {
 		ways = append(ways,
-			way{"Open, " + mode, mode, open, named("sqlserver")},
-			way{"Open and the driver name mssql, " + mode, mode, open, named("mssql")},
-			way{"OpenConnector, " + mode, mode, openConnector, named("sqlserver")},
-			way{"New, " + mode, mode, borrow, named("sqlserver")},
-			way{"New and a wrapped driver, " + mode, mode, borrow, wrapped},
+			way{"Open, " + mode, mode, to.open, to.named("sqlserver")},
+			way{"Open and the driver name mssql, " + mode, mode, to.open, to.named("mssql")},
+			way{"OpenConnector, " + mode, mode, to.openConnector, to.named("sqlserver")},
+			way{"New, " + mode, mode, borrow, to.named("sqlserver")},
+			way{"New and a wrapped driver, " + mode, mode, borrow, to.wrapped},
 		)
 	}
 	for _, mode := range []string{"encrypt=true", "encrypt=strict"} {
 		for _, option := range []string{"timezone=Asia/Kolkata", "guid conversion=true", "columnencryption=true", "packet size=2048"} {
-			ways = append(ways, way{option + ", " + mode, mode + "&" + option, open, named("sqlserver")})
+			ways = append(ways, way{option + ", " + mode, mode + "&" + option, to.open, to.named("sqlserver")})
 		}
 	}
 	return ways
 }
 
-func named(driverName string) func(string) (*sql.DB, error) {
-	return func(dsn string) (*sql.DB, error) { return sql.Open(driverName, dsn) }
+// route opens stores and pools on a simulated network, or on the real one if network is nil.
+type route struct{ network mssqldb.Dialer }
+
+func (r route) open(dsn string, _ *sql.DB, cfg mssql.Config) (*mssql.Store, error) {
+	if r.network == nil {
+		return mssql.Open(dsn, cfg)
+	}
+	return mssql.OpenSim(dsn, cfg)
 }
 
-func wrapped(dsn string) (*sql.DB, error) {
-	connector, err := mssqldb.NewConnector(dsn)
+func (r route) openConnector(dsn string, _ *sql.DB, cfg mssql.Config) (*mssql.Store, error) {
+	connector, err := r.connector("sqlserver", dsn)
+	if err != nil {
+		return nil, err
+	}
+	return mssql.OpenConnector(connector, cfg)
+}
+
+func (r route) named(driverName string) func(string) (*sql.DB, error) {
+	return func(dsn string) (*sql.DB, error) {
+		connector, err := r.connector(driverName, dsn)
+		if err != nil {
+			return nil, err
+		}
+		return sql.OpenDB(connector), nil
+	}
+}
+
+func (r route) wrapped(dsn string) (*sql.DB, error) {
+	connector, err := r.connector("sqlserver", dsn)
 	if err != nil {
 		return nil, err
 	}
 	return sql.OpenDB(hidingConnector{connector}), nil
+}
+
+// connector returns a connector of the driver that is registered under a name.
+func (r route) connector(driverName, dsn string) (*mssqldb.Connector, error) {
+	db, err := sql.Open(driverName, dsn)
+	if err != nil {
+		return nil, err
+	}
+	defer db.Close()
+
+	opened, err := db.Driver().(*mssqldb.Driver).OpenConnector(dsn)
+	if err != nil {
+		return nil, err
+	}
+	connector := opened.(*mssqldb.Connector)
+	connector.Dialer = r.network
+	return connector, nil
 }
 
 // hidingConnector hides the driver's CheckNamedValue, as some tracing libraries do. database/sql then converts each
