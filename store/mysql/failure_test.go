@@ -105,8 +105,7 @@ func TestIdleConnectionThatTheServerHasClosedCostsNoCall(t *testing.T) {
 	user, address := h.user("")
 	s := h.openAt(address, mysql.Config{})
 	require.NoError(t, s.EnsureSchema(t.Context()))
-	h.ask("KILL " + h.ask("SELECT id FROM information_schema.processlist WHERE user = '"+user+"'"))
-	h.await("SELECT COUNT(*) = 0 FROM information_schema.processlist WHERE user = '" + user + "'")
+	h.killSessionsOf(user)
 	h.grant(s, "job")
 }
 
@@ -176,11 +175,21 @@ func TestPasswordChangesWhileALockIsHeld(t *testing.T) {
 	h.ask("ALTER USER " + user + " IDENTIFIED BY 'second'")
 	require.NoError(t, renew(), "the connection stays")
 	require.NoError(t, os.WriteFile(file, []byte("second\n"), 0o600))
-	for id := range strings.FieldsSeq(h.ask("SELECT id FROM information_schema.processlist WHERE user = '" + user + "'")) {
-		h.ask("KILL " + id)
-		h.await("SELECT COUNT(*) = 0 FROM information_schema.processlist WHERE id = " + id)
-	}
+	h.killSessionsOf(user)
 	require.NoError(t, renew())
+}
+
+// killSessionsOf closes the connections of a user from the server's side.
+func (h *home) killSessionsOf(user string) {
+	h.Helper()
+	// MySQL 8.0 sometimes keeps listing a session long after KILL has closed its socket.
+	live := "FROM information_schema.processlist WHERE user = '" + user + "' AND command <> 'Killed'"
+	ids := strings.Fields(h.ask("SELECT id " + live))
+	require.NotEmpty(h, ids)
+	for _, id := range ids {
+		h.ask("KILL " + id)
+		h.await("SELECT COUNT(*) = 0 " + live + " AND id = " + id)
+	}
 }
 
 func TestCloseEndsACallThatGetsNoResponse(t *testing.T) {
