@@ -55,9 +55,6 @@ jobs:
         os: [macos-latest, windows-latest]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
-    env: # Windows' image has PostgreSQL. The tests start their own servers, and must not get the login of its service.
-      PGUSER: ""
-      PGPASSWORD: ""
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/testenv"
 )
 
 const (
@@ -25,6 +27,7 @@ func TestMain(m *testing.M) {
 	var err error
 	switch role := os.Getenv(roleVar); role {
 	case "":
+		testenv.Reset()
 		os.Exit(m.Run())
 	case etcdRole:
 		err = runEtcd()

@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
+	"github.com/aaravsoft/leasehold/internal/testkit/testenv"
 )
 
 var (
@@ -31,6 +32,7 @@ var (
 
 func TestMain(m *testing.M) {
 	slog.SetDefault(slog.New(requestLog{}))
+	testenv.Reset()
 	pace.Overlap()
 	os.Exit(m.Run())
 }

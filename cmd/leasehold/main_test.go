@@ -23,6 +23,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
+	"github.com/aaravsoft/leasehold/internal/testkit/testenv"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/sqlite"
 )
@@ -43,6 +44,7 @@ func (m attentive) Run() int {
 			signal.Notify(make(chan os.Signal, 1), sig) // child processes do not inherit a handler
 		}
 	}
+	testenv.Reset()
 	pace.Overlap()
 	code := m.M.Run()
 	if reapsOrphans() {

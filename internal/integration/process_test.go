@@ -18,6 +18,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/testkit/freeze"
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
+	"github.com/aaravsoft/leasehold/internal/testkit/testenv"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/sqlite"
@@ -36,6 +37,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	testenv.Reset()
 	os.Exit(m.Run())
 }
 

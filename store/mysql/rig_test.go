@@ -14,11 +14,13 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/mysqltest"
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/internal/testkit/proxy"
+	"github.com/aaravsoft/leasehold/internal/testkit/testenv"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mysql"
 )
 
 func TestMain(m *testing.M) {
+	testenv.Reset()
 	pace.Overlap()
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("os/exec.(*Cmd).Wait")) // for the shared server
 }

@@ -115,15 +115,9 @@ var addresses = []struct{ text, to, says string }{
 	{"host=db password=a S3cret dbname=orders", "", "single quotes"},
 }
 
-// ownEnvironment replaces the developer's settings for psql.
+// ownEnvironment sets the defaults for what a connection string leaves out.
 func ownEnvironment(t testing.TB) {
 	t.Helper()
-	for _, entry := range os.Environ() {
-		if name, _, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "PG") {
-			t.Setenv(name, "")
-			require.NoError(t, os.Unsetenv(name))
-		}
-	}
 	for name, value := range map[string]string{"PGHOST": "pghost", "PGUSER": "me", "PGPASSFILE": "missing"} {
 		t.Setenv(name, value)
 	}

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
+	"github.com/aaravsoft/leasehold/internal/testkit/testenv"
 )
 
 // toolEnv starts the test binary as a tool: a process with a Group that reads orders from fd 3 and replies on fd 4, one
@@ -37,6 +38,7 @@ func TestMain(m *testing.M) {
 			signal.Notify(make(chan os.Signal, 1), sig) // child processes do not inherit a handler
 		}
 	}
+	testenv.Reset()
 	os.Exit(m.Run())
 }
 

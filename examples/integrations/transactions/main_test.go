@@ -1,0 +1,12 @@
+package transactions
+
+import (
+	"testing"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.Reset()
+	m.Run()
+}
