@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/aaravsoft/leasehold => ../
 
 require (
-	github.com/aaravsoft/leasehold v0.0.0-20261231055604-12b5b32b31d8
+	github.com/aaravsoft/leasehold v0.0.0-20261231200705-4b668fbf590c
 	github.com/prometheus/client_golang v1.25.0
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/otel v1.48.0
@@ -34,6 +34,6 @@ require (
 	go.opentelemetry.io/otel/log v1.48.0 // indirect
 	go.yaml.in/yaml/v3 v3.0.6 // indirect
 	golang.org/x/sync v0.25.0 // indirect
-	golang.org/x/sys v0.50.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
 )

@@ -42,9 +42,15 @@
 //     costs the pool a connection for good. From the second panic at the latest, all calls of the Store therefore fail
 //     with [store.ErrMisconfigured]. A panic in BeforeConnect or AfterConnect ends the process.
 //
-// PgBouncer works in any pool mode. Waiters then notice a released lock a little later, because notifications need a
-// direct connection. The same is true for RDS Proxy and Neon. RDS Proxy also pins each of the Store's connections to a
-// session, so it saves no connections. CockroachDB and YugabyteDB are not supported.
+// PgBouncer works in any pool mode, but the Store needs its own database user there, as docs/stores.md shows. Otherwise
+// renewals wait in one pool with the application's transactions, and locks can be lost.
+//
+// Behind PgBouncer, waiters notice a released lock a little later, because notifications need a direct connection. The
+// same is true for RDS Proxy and Neon. RDS Proxy also pins each of the Store's connections to a session, so it saves no
+// connections.
+//
+// CockroachDB and YugabyteDB are not supported. The statements modify one table twice, which CockroachDB rejects, and
+// they read xmax, which YugabyteDB lacks.
 //
 // # Failover
 //

@@ -111,6 +111,8 @@ var (
 	noDatabase     = servererr.Refused("the database may be being restored", "there is no such database on the server")
 	wrongParameter = servererr.Wrong("the server, or a pooler in front of it, " +
 		"does not accept a parameter of the connection string: remove that parameter")
+	wrongConnectionString = servererr.Wrong("the driver rejects the pool's connection settings: " +
+		"correct the connection string, the service file or the PG environment variables")
 	wrongTLS = servererr.Refused("the server may be getting a new certificate",
 		"the server was reached, but the encrypted connection failed: "+
 			"check its certificate (sslrootcert, sslmode=verify-full), and whether the server has TLS at all (sslmode)")

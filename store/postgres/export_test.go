@@ -108,3 +108,9 @@ func OpenIdle(t *testing.T, dsn string, maxIdle time.Duration) *Store {
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	return s
 }
+
+// Channel returns the name of the store's notification channel.
+func Channel(s *Store) string { return s.channel }
+
+// Encryption returns what Diagnose finds out about the encryption.
+func Encryption(t *testing.T, s *Store) string { return s.pool.encryption(t.Context())[0].Found }
