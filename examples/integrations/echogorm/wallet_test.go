@@ -2,6 +2,7 @@ package echogorm
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
@@ -41,10 +42,10 @@ func balance(t *testing.T, w Wallet) int64 {
 }
 
 // pay debits account 42. It percent-encodes the first digit, as a client may.
-func pay(w Wallet) *httptest.ResponseRecorder {
+func pay(ctx context.Context, w Wallet) *httptest.ResponseRecorder {
 	response, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/accounts/%342/pay", strings.NewReader(`{"cents": 30}`))
 	r.Header.Set("Content-Type", "application/json")
-	w.Routes().ServeHTTP(response, r)
+	w.Routes().ServeHTTP(response, r.WithContext(ctx))
 	return response
 }
 
@@ -70,13 +71,26 @@ func TestPay(t *testing.T) {
 			kit := mutextest.New(t, mutex.Config{})
 			w := newWallet(t, dsn, kit.Client)
 			test.trouble(kit, &w)
-			response := pay(w)
+			response := pay(t.Context(), w)
 			assert.Equal(t, test.status, response.Code)
 			assert.True(t, json.Valid(response.Body.Bytes()), response.Body.String())
 			assert.Equal(t, test.retry, response.Header().Get("Retry-After") != "")
 			assert.Equal(t, test.cents, balance(t, w))
 		})
 	}
+
+	t.Run("an error that DoTx wraps keeps its status", func(t *testing.T) {
+		w := newWallet(t, dsn, mutextest.New(t, mutex.Config{}).Client)
+		request, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		w.Approve = func(ctx context.Context, _ string) error {
+			cancel()
+			<-ctx.Done()
+			return echo.ErrGatewayTimeout.WithInternal(sql.ErrTxDone)
+		}
+		assert.Equal(t, http.StatusGatewayTimeout, pay(request, w).Code)
+		assert.EqualValues(t, 100, balance(t, w))
+	})
 
 	t.Run("instances with their locks in the database book only what is covered", func(t *testing.T) {
 		wallets := make([]Wallet, 5)
@@ -93,9 +107,9 @@ func TestPay(t *testing.T) {
 		var all sync.WaitGroup
 		for _, w := range wallets {
 			all.Go(func() {
-				response := pay(w)
+				response := pay(t.Context(), w)
 				for response.Header().Get("Retry-After") != "" { // as a client does
-					response = pay(w)
+					response = pay(t.Context(), w)
 				}
 				if response.Code == http.StatusOK {
 					booked.Add(1)
