@@ -17,4 +17,5 @@ contents:
   - {src: completions/leasehold.zsh, dst: /usr/share/zsh/vendor-completions/_leasehold}
   - {src: completions/leasehold.fish, dst: /usr/share/fish/vendor_completions.d/leasehold.fish}
   - {src: LICENSE, dst: /usr/share/doc/leasehold/copyright}
+  - {src: THIRD_PARTY_LICENSES, dst: /usr/share/doc/leasehold/THIRD_PARTY_LICENSES}
   - {src: CHANGELOG.md, dst: /usr/share/doc/leasehold/CHANGELOG.md}
