@@ -17,4 +17,13 @@
 //
 // The released behavior of the CLI is checked by cmd/leasehold/testdata/released.txtar. The programs for otelleasehold
 // are in that module's testdata.
+//
+// # Adding a release
+//
+// Write a program.go that uses what is new, and run the first command in the root of the repository. Run the others only
+// if the API has grown, and then delete each older api.go whose statements are all in the new one.
+//
+//	go test ./compat_test -run TestWrite -release COMMIT
+//	go build -C tools -o /tmp/useapi ./useapi
+//	/tmp/useapi $(go list ./... | grep -Ev '/(internal|cmd|examples|benchmarks)|_test') > compat_test/testdata/COMMIT/api.go
 package compat

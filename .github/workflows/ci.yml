@@ -72,7 +72,7 @@ jobs:
           - { version: 2022, database: master }
           - { version: 2025, database: optimized }
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 120 # the tests may take an hour, as in TESTING.md, and the benchmarks follow
     services:
       mssql:
         image: mcr.microsoft.com/mssql/server:${{ matrix.version }}-latest
@@ -105,5 +105,5 @@ jobs:
           ALTER DATABASE optimized SET READ_COMMITTED_SNAPSHOT ON;
           ALTER DATABASE optimized SET OPTIMIZED_LOCKING = ON;"
       # The tests of these packages read LEASEHOLD_MSSQL_DSN. gotestsum lists what was skipped.
-      - run: go tool -modfile=tools/go.mod gotestsum -- -timeout 30m ./store/mssql ./chaos_test ./cmd/leasehold
+      - run: go tool -modfile=tools/go.mod gotestsum -- -timeout 1h ./store/mssql ./chaos_test ./cmd/leasehold
       - run: go test -timeout 30m -run '^$' -bench 'SQLServer/server|Processes/^SQL_Server' ./benchmarks

@@ -83,7 +83,7 @@ func TestRealServer(t *testing.T) {
 	t.Run("ways to connect", func(t *testing.T) {
 		for _, w := range waysToConnect(nil) {
 			t.Run(w.name, func(t *testing.T) {
-				if err := w.pool(t, dsn).PingContext(t.Context()); err != nil {
+				if err := probe(t.Context(), w.pool(t, dsn), 30*time.Second); err != nil {
 					t.Skip("the driver cannot connect in this way:", err)
 				}
 				w.check(t, db, dsn)
