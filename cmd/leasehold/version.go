@@ -10,7 +10,7 @@ import (
 var version, commit string
 
 // versionText returns the version and the commit. If the linker did not set them, they come from Go's build
-// information.
+// information. After "go install" from a git server, that has only the version.
 func versionText() string {
 	var builtVersion, builtCommit string
 	if info, ok := debug.ReadBuildInfo(); ok {
