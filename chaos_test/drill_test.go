@@ -71,6 +71,13 @@ type newOperator func(t *testing.T, rng *rand.Rand) operator
 
 // TestDrills does routine operations and common mistakes to clusters, in an order that a seed determines. Some processes
 // hold locks all the time, and new processes keep starting and trying to take those locks.
+//
+// A drill fails if a lock has a second holder, if a fencing token does not grow, or if a lock with a long TTL is lost. It
+// also fails if any process cannot get a free lock after an operation, except while two parts of the cluster commit
+// independently.
+//
+// Drills leave out the sequences in which no client could know that it has reached the wrong server, which
+// docs/failover.md lists. No operation loses a grant.
 func TestDrills(t *testing.T) {
 	for _, c := range []struct {
 		name  string

@@ -9,6 +9,9 @@ import (
 
 // Finisher is implemented by stores that can keep a name locked for a while after the work is done. Such a minimum hold
 // lets a short scheduled job run only once per tick, even if the clocks of its instances differ.
+//
+// The Acquire and every renewal make the row last until the end of the hold, so even a crash does not free the name early.
+// The finished row is an ordinary one, so it also excludes clients that know nothing about minimum holds.
 type Finisher interface {
 	// Finish ends a live lease of exactly the claim's owner. If less than hold has passed since the lease was acquired,
 	// the row stays. Its owner becomes the [FinishedOwner], and it expires hold after Acquired, or hold after now if

@@ -3,6 +3,10 @@
 // The suite is a table whose rows are the [ways], and whose columns are the [faults]. A cell runs one [trial] for each
 // request that its way sends, and lets the fault begin at that request. Every trial has the same checks: one holder, a
 // true result, the documented timeout, and no row left behind.
+//
+// All cells run in fake time, with the real driver on a simulated SQL Server availability group. The faults that take no
+// time also run on PostgreSQL, MariaDB or MySQL, and SQLite, without the check of timeouts. The faults of requests do not
+// reach the fence and the commit of DoTx, which use the application's connection. Package outcomes disturbs commits.
 package faultmatrix
 
 import (
