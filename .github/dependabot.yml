@@ -13,6 +13,8 @@ updates:
         patterns: ["*"]
     ignore:
       - dependency-name: github.com/aaravsoft/leasehold # tools/release/pin sets this version
+      - dependency-name: github.com/spf13/pflag # see "Dependencies" in ARCHITECTURE.md
+        versions: [">= 1.1.0"]
       - dependency-name: github.com/sqlc-dev/teesql # see "Dependencies" in ARCHITECTURE.md
   - package-ecosystem: gomod
     directories: [/tools, /tools/release]
