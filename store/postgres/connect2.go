@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/url"
+	"os"
 	"slices"
 	"strings"
 
@@ -22,7 +24,8 @@ func loginSettings(c *pgx.ConnConfig) *pgconn.Config {
 		return &c.Config
 	}
 
-	parsed, err := pgconn.ParseConfig(c.ConnString())
+	// No password is needed here, and reading it from a named pipe could block.
+	parsed, err := pgconn.ParseConfig(withParam(c.ConnString(), "passfile", os.DevNull))
 	if err != nil {
 		return &c.Config
 	}
@@ -35,11 +38,6 @@ func handlesNotifications(c *pgx.ConnConfig) bool {
 		return c.Connect2Options.OnNotification != nil
 	}
 	return c.OnNotification != nil
-}
-
-// providesTLS reports whether the application has a TLSProvider, which can add a check of the server's certificate.
-func providesTLS(c *pgx.ConnConfig) bool {
-	return c.Connect2Options != nil && c.Connect2Options.TLSProvider != nil
 }
 
 // fromLogin reports whether err comes from a connection attempt.
@@ -58,8 +56,9 @@ const (
 func failedIn(phase string, err error) bool {
 	return slices.ContainsFunc(attemptsOf(err), func(attempt error) bool {
 		failed, ok := errors.AsType[*pgconn.ConnectionError](attempt)
-		outage := errors.As(attempt, new(*net.OpError)) || isAny(attempt, context.DeadlineExceeded, context.Canceled)
-		return ok && failed.Phase == phase && !outage
+		unreachable := errors.As(attempt, new(*net.OpError)) || errors.As(attempt, new(*url.Error))
+		interrupted := isAny(attempt, context.DeadlineExceeded, context.Canceled)
+		return ok && failed.Phase == phase && !unreachable && !interrupted
 	})
 }
 

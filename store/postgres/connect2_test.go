@@ -2,9 +2,11 @@ package postgres_test
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"database/sql"
 	"encoding/pem"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -118,8 +120,18 @@ func TestPoolsClassifyFailedLogins(t *testing.T) {
 		})
 	}
 
+	t.Run("a handshake is cut off, and the server refuses logins without TLS", func(t *testing.T) {
+		provider := func(context.Context, pgconn.ConnectionInfo) (pgconn.TLSMaterial, error) {
+			return pgconn.TLSMaterial{VerifyConnection: func(tls.ConnectionState) error { return io.EOF }}, nil
+		}
+		pool := fromNew2(t, with(encrypted, "sslmode", "prefer"), loginHooks{TLSProvider: provider})
+		_, err := onPool(t, pool, h.cfg).Get(t.Context(), "job")
+		assert.ErrorIs(t, err, store.ErrUnavailable)
+		assert.ErrorContains(t, err, "no encryption")
+	})
+
 	t.Run("a TLSProvider cannot reach its vault", func(t *testing.T) {
-		for _, cause := range []error{&net.OpError{Op: "dial", Err: net.ErrClosed}, context.DeadlineExceeded} {
+		for _, cause := range []error{&net.OpError{Op: "dial", Err: net.ErrClosed}, &url.Error{Err: io.EOF}, context.DeadlineExceeded} {
 			provider := func(context.Context, pgconn.ConnectionInfo) (pgconn.TLSMaterial, error) {
 				return pgconn.TLSMaterial{}, cause
 			}
@@ -228,10 +240,13 @@ func TestPoolsAreWarnedOnlyOfUncheckedCertificates(t *testing.T) {
 			roots.AddCert(website.Certificate())
 			return pgconn.TLSMaterial{RootCAs: roots}, nil
 		}
-		for _, ignored := range []string{"", "missing.pem"} {
-			dsn := with(with(dsn, "sslmode", "require"), "sslrootcert", ignored)
+		for dsn, found := range map[string]string{
+			with(dsn, "sslmode", "verify-full"):                                checked,
+			with(dsn, "sslmode", "prefer"):                                     unchecked,
+			with(with(dsn, "sslmode", "prefer"), "sslrootcert", "missing.pem"): unchecked, // only Connect2 accepts this
+		} {
 			pool := fromNew2(t, dsn, loginHooks{DialFunc: dialAsIfRemote, TLSProvider: provider})
-			assert.Equal(t, checked, postgres.Encryption(t, onPool(t, pool, h.cfg)))
+			assert.Equal(t, found, postgres.Encryption(t, onPool(t, pool, h.cfg)))
 		}
 	})
 }

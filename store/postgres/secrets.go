@@ -102,13 +102,17 @@ func (a *address) driverText() (text string, remove func()) {
 	if plain == "" {
 		return a.text, func() {}
 	}
+	return withParam(a.text, "sslrootcert", plain), func() { _ = os.Remove(plain) }
+}
 
-	quoted := "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(plain) + "'"
-	text = a.text + " sslrootcert=" + quoted // the last value of a key wins
-	if u, err := dialect.ParseURL(a.text); err == nil {
-		text = u.With("sslrootcert", plain).String()
+// withParam sets a parameter in a connection string of either form.
+func withParam(text, key, value string) string {
+	if u, err := dialect.ParseURL(text); err == nil {
+		return u.With(key, value).String()
 	}
-	return text, func() { _ = os.Remove(plain) }
+
+	quoted := "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(value) + "'"
+	return text + " " + key + "=" + quoted // the last value of a key wins
 }
 
 // authorityFile returns the root certificate's file that the driver will read, or "" if that is not certain.
