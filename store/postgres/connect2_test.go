@@ -219,6 +219,8 @@ func TestPoolsAreWarnedOnlyOfUncheckedCertificates(t *testing.T) {
 	dsn := onlyTLS(t, h.dsn, false)
 	website := httptest.NewTLSServer(nil) // it has the same certificate as onlyTLS
 	defer website.Close()
+	roots := x509.NewCertPool()
+	roots.AddCert(website.Certificate())
 	authority := filepath.Join(t.TempDir(), "ca.pem")
 	require.NoError(t, os.WriteFile(authority, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: website.Certificate().Raw}), 0o600))
 
@@ -234,10 +236,25 @@ func TestPoolsAreWarnedOnlyOfUncheckedCertificates(t *testing.T) {
 		})
 	}
 
+	eachConstructor(t, "verify-ca without roots, and another host name", func(t *testing.T, newPool constructor) {
+		renamed := change(dsn, func(u *url.URL) { u.Host = "localhost:" + u.Port() })
+		_, err := onPool(t, newPool(t, with(renamed, "sslmode", "verify-ca"), loginHooks{}), h.cfg).Get(t.Context(), "job")
+		assert.ErrorIs(t, err, store.ErrMisconfigured)
+	})
+
+	t.Run("a TLSConfig that replaces the connection string's", func(t *testing.T) {
+		cfg, err := pgxpool.ParseConfig(dsn)
+		require.NoError(t, err)
+		cfg.ConnConfig.DialFunc = dialAsIfRemote
+		cfg.ConnConfig.TLSConfig = &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"}
+		pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
+		require.NoError(t, err)
+		t.Cleanup(pool.Close)
+		assert.Equal(t, checked, postgres.Encryption(t, onPool(t, pool, h.cfg)))
+	})
+
 	t.Run("roots from a TLSProvider", func(t *testing.T) {
 		provider := func(context.Context, pgconn.ConnectionInfo) (pgconn.TLSMaterial, error) {
-			roots := x509.NewCertPool()
-			roots.AddCert(website.Certificate())
 			return pgconn.TLSMaterial{RootCAs: roots}, nil
 		}
 		for dsn, found := range map[string]string{
