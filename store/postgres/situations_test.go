@@ -36,9 +36,10 @@ func TestSituations(t *testing.T) {
 	})
 }
 
+// TestFleet does not run in parallel, because its 40 logins after a stall must not compete with other tests for the CPU.
+// If calls hang for half a second longer, each store rightly opens a third session for its releases.
 func TestFleet(t *testing.T) {
 	pace.SkipUnlessExhaustive(t)
-	t.Parallel()
 	newFleet(t).Test(t, situations.Pool{})
 }
 
