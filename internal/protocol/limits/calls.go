@@ -23,12 +23,12 @@ func Call(trust time.Duration) time.Duration { return min(trust/3, MaxCall) }
 // The bounds for the time that a release may take, including its retries.
 const (
 	MinRelease = time.Second
-	maxRelease = MaxCall / 2
+	MaxRelease = MaxCall / 2
 )
 
 // Release returns how long a release may retry, given what is left of the lease's trust window. Retrying for much
 // longer than that would be pointless, because the row expires soon afterwards anyway.
-func Release(left time.Duration) time.Duration { return min(max(left, MinRelease), maxRelease) }
+func Release(left time.Duration) time.Duration { return min(max(left, MinRelease), MaxRelease) }
 
 // MaxOutage is how long a client waits after an error that could mean either an outage or a wrong configuration. A
 // failover, or maintenance on Azure SQL, usually takes less than a minute.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store/internal/budget"
 )
 
@@ -26,4 +27,16 @@ func TestWaitForTheBudgetCountsOnlyWhileSessionsAreSilent(t *testing.T) {
 		time.Sleep(maxStall)
 		assert.Zero(t, delay(budget.Ordinary), "the session was silent during the whole wait")
 	})
+}
+
+func TestSecondSessionFollowsSoonOnlyAfterABearableLogin(t *testing.T) {
+	backoffAfter := func(cost time.Duration) time.Duration {
+		var g growth
+		g.end(g.begin(), cost, nil)
+		return g.backoffEnd.Sub(g.ended)
+	}
+
+	unlockWait := limits.Release(time.Minute)
+	assert.Less(t, backoffAfter(unlockWait/2-time.Millisecond), unlockWait)
+	assert.Greater(t, backoffAfter(unlockWait/2), time.Minute)
 }
