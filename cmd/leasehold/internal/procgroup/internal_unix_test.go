@@ -5,6 +5,7 @@ package procgroup
 import (
 	"encoding/binary"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -54,4 +55,41 @@ func TestReadDeadline(t *testing.T) {
 	require.NoError(t, unix.Close(ends[1]))
 	_, open = read(5)
 	assert.False(t, open)
+}
+
+// startShellAs starts a shell with the given argv[0], which runs until the end of the test.
+func startShellAs(t *testing.T, argv0 string) *process {
+	cmd := exec.Command("bash", "-c", "echo; read -r _ || true")
+	cmd.Args[0] = argv0
+	input, err := cmd.StdinPipe()
+	require.NoError(t, err)
+	output, err := cmd.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	t.Cleanup(func() {
+		assert.NoError(t, input.Close())
+		assert.NoError(t, cmd.Wait())
+	})
+
+	_, err = output.Read(make([]byte, 1)) // the arguments cannot be read before the exec has finished
+	require.NoError(t, err)
+	p, ok := readProcess(cmd.Process.Pid)
+	require.True(t, ok)
+	return &p
+}
+
+// All these processes have the name of one file, as every leasehold process does on macOS.
+func TestNestedRunIsRecognizedWithoutTheNameOfItsSupervisor(t *testing.T) {
+	outer := &tree{supervisor: startShellAs(t, supervisorName).pid}
+	cli := startShellAs(t, "leasehold")
+	supervisor := startShellAs(t, supervisorName)
+	supervisor.above = cli
+	command := startShellAs(t, "job")
+	command.above = supervisor
+
+	assert.False(t, outer.isNested(*cli))
+	assert.False(t, outer.isNested(process{above: cli}), "nobody forwards a signal to the CLI's other children")
+	assert.True(t, outer.isNested(*command))
+	assert.True(t, outer.isNested(process{above: command}))
+	assert.False(t, outer.isNested(process{above: &process{pid: -1}}), "the parent's arguments cannot be read")
 }

@@ -1,6 +1,7 @@
 package procgroup
 
 import (
+	"bytes"
 	"cmp"
 	"os"
 	"os/signal"
@@ -60,6 +61,22 @@ func asProcess(info *unix.KinfoProc) process {
 		started: info.Proc.P_starttime.Nano(),
 		dead:    info.Proc.P_stat == stateZombie || err == unix.ESRCH,
 	}
+}
+
+// firstArgument returns the argv[0] of a process, or "" if it cannot be read.
+//
+// The kernel returns argc, the path of the executable, one or more NUL bytes, and then the arguments. See
+// sysctl_procargsx in xnu's bsd/kern/kern_sysctl.c.
+func firstArgument(pid int) string {
+	const argcSize = 4
+	raw, err := unix.SysctlRaw("kern.procargs2", pid)
+	if err != nil || len(raw) < argcSize {
+		return ""
+	}
+
+	_, afterPath, _ := bytes.Cut(raw[argcSize:], []byte{0})
+	args := bytes.TrimLeft(afterPath, "\x00")
+	return unix.ByteSliceToString(args)
 }
 
 // raisePriority does nothing: on darwin the command would inherit the priority.
