@@ -17,11 +17,14 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// slowingList takes a second for its first row, and twice as long as before for each further row.
+// slowingList takes a second for its first row, and twice as long as before for each further row. It has no jobs.
 type slowingList struct{ store.Inspector }
 
-func (slowingList) List(ctx context.Context, _ string) leases {
+func (slowingList) List(ctx context.Context, prefix string) leases {
 	return func(yield func(store.Lease, error) bool) {
+		if strings.HasPrefix(prefix, store.Records) {
+			return
+		}
 		for pause := time.Second; ; pause *= 2 {
 			select {
 			case <-time.After(pause):
