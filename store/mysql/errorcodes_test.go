@@ -1,6 +1,9 @@
 package mysql
 
 import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
@@ -23,4 +26,10 @@ func TestRouterWithConnectionSharingIsAMisconfiguration(t *testing.T) {
 
 	require.ErrorIs(t, err, store.ErrMisconfigured)
 	require.ErrorContains(t, err, "connect to the server itself")
+}
+
+func TestUntrustedCertificateMeansTheSameOnLinuxAndMacOS(t *testing.T) {
+	for _, cause := range []error{x509.UnknownAuthorityError{}, errors.New("x509: “db” certificate is not trusted")} {
+		require.Equal(t, wrongTLS, meaningOf(&tls.CertificateVerificationError{Err: cause}), cause)
+	}
 }

@@ -1,7 +1,10 @@
 package postgres
 
 import (
+	"crypto/x509"
 	"errors"
+	"fmt"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -77,6 +80,19 @@ func TestRefusalAfterAResetIsAnOutage(t *testing.T) {
 	require.Contains(t, []syscall.Errno{syscall.ECONNRESET, onWindows}, reset, err)
 	require.Equal(t, "28000", code(err))
 	assert.Equal(t, servererr.Outage, meaningOf(err).Kind, err)
+}
+
+func TestUntrustedCertificateMeansTheSameOnLinuxAndMacOS(t *testing.T) {
+	for _, cause := range []error{
+		x509.UnknownAuthorityError{},
+		errors.New("x509: “db” certificate is not trusted"),
+		errors.New("x509: “db” certificate is not standards compliant"),
+	} {
+		assert.Equal(t, wrongTLS, meaningOf(fmt.Errorf("tls error: %w", cause)), cause)
+	}
+
+	interrupted := fmt.Errorf("failed to connect to `user=app database=certificates`: tls error: %w", io.EOF)
+	assert.Equal(t, servererr.Outage, meaningOf(interrupted).Kind)
 }
 
 func TestMeaningOfAFailedStatement(t *testing.T) {
