@@ -22,7 +22,10 @@ import (
 func TestOpenTakesAnyPath(t *testing.T) {
 	odd := []string{
 		"with blanks .db", "100%.db", "%41%2F.db", "what?.db", "a?mode=memory&cache=shared", "#1.db", "a&b=c;d.db", "ß日本🔒.db",
-		"'quoted' \"twice\".db", ":memory:", "file:x.db", "back\\slash.db", "line\nbreak.db", "+plus+.db", "~", "-rf", "bad\xffutf8.db",
+		"'quoted' \"twice\".db", ":memory:", "file:x.db", "back\\slash.db", "line\nbreak.db", "+plus+.db", "~", "-rf",
+	}
+	if runtime.GOOS != "darwin" { // APFS refuses a name that is not UTF-8
+		odd = append(odd, "bad\xffutf8.db")
 	}
 	if runtime.GOOS == "windows" {
 		odd = []string{"with blanks .db", "100%.db", "%41%2F.db", "#1.db", "a&b=c;d.db", "ß日本🔒.db", "+plus+.db"}

@@ -10,6 +10,9 @@ import (
 // removeScript defines a shell function that kills the servers in the given data directories, and deletes the
 // directories. It finds a server's processes by their working directory. A killed server cannot free its System V
 // shared memory, so the function removes that too.
+//
+// On macOS, it also leaves System V semaphores behind, whose IDs are recorded nowhere. "postgres --check" (since
+// PostgreSQL 15) reclaims them as a restart would, and frees them when it exits. postmaster.opts begins with its path.
 const removeScript = `working_in() {
 	[ -e /proc/self/cwd ] || { lsof -t -a -d cwd "$1"; return; }
 	for p in /proc/[0-9]*; do
@@ -24,7 +27,12 @@ remove() {
 			kill -9 $found
 			sleep 0.05
 		done
-		if [ -e "$data/postmaster.pid" ]; then set -- $(sed -n 7p "$data/postmaster.pid"); ipcrm -m "$2"; fi
+		if [ -e "$data/postmaster.pid" ]; then
+			set -- $(sed -n 7p "$data/postmaster.pid")
+			ipcrm -m "$2"
+			postgres=$(sed 's/ ".*//' "$data/postmaster.opts")
+			if [ "$(uname)" = Darwin ]; then "$postgres" --check -D "$data"; fi
+		fi
 		rm -rf "$data" "$data.log"
 	done
 }

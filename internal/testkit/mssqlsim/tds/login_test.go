@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -89,6 +90,10 @@ func TestEncryption(t *testing.T) {
 		require.NoError(t, os.WriteFile(file, s.Authority(), 0o600))
 		return "&certificate=" + url.QueryEscape(file)
 	}
+	untrusted := "unknown authority"
+	if runtime.GOOS == "darwin" { // the system verifies the certificate, and gives the reason in its own words
+		untrusted = "failed to verify certificate"
+	}
 	tests := []struct {
 		name       string
 		server     *tds.Server
@@ -102,7 +107,7 @@ func TestEncryption(t *testing.T) {
 		{"TLS 1.2", available, sawAvailable, "encrypt=true&tlsmin=1.2" + authority(available), true, ""},
 		{"verified by another name", available, sawAvailable, "encrypt=true&hostnameincertificate=localhost" + authority(available), true, ""},
 		{"wrong name", available, sawAvailable, "encrypt=true&hostnameincertificate=sql.example" + authority(available), false, "certificate is valid for localhost"},
-		{"unknown authority", available, sawAvailable, "encrypt=true", false, "unknown authority"},
+		{"unknown authority", available, sawAvailable, "encrypt=true", false, untrusted},
 		{"another server's authority", available, sawAvailable, "encrypt=true" + authority(required), false, "unknown authority"},
 		{"trusted blindly", available, sawAvailable, "encrypt=true&trustservercertificate=true", true, ""},
 		{"strict", available, sawAvailable, "encrypt=strict" + authority(available), true, ""},

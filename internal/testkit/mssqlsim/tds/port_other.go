@@ -1,4 +1,4 @@
-//go:build !unix
+//go:build !linux
 
 package tds
 
@@ -7,8 +7,8 @@ import (
 	"net/netip"
 )
 
-// port is a port of 127.0.0.1. On systems other than Unix another process may take it while the server refuses
-// connections.
+// port is a port of 127.0.0.1. On systems other than Linux, another process may take it while the server refuses
+// connections. A bound socket cannot reserve the port on macOS, because clients would time out instead of being refused.
 type port struct{ addr netip.AddrPort }
 
 func reserve() (*port, error) {
