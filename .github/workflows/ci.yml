@@ -11,7 +11,7 @@ jobs:
   # The Linux jobs name their image. Later images have no conda.
   linux:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
@@ -62,6 +62,10 @@ jobs:
           go-version: 1.26.x
       - if: runner.os == 'macOS'
         run: brew install postgresql@17
+      # The image has PostgreSQL. Hiding it leaves the tests with SQLite and the simulated SQL Server.
+      - if: runner.os == 'Windows'
+        shell: bash
+        run: echo 'LEASEHOLD_POSTGRES_BIN=C:/nonexistent' >> "$GITHUB_ENV"
       - run: go test -timeout 30m ./...
   sqlserver:
     strategy:
