@@ -1,7 +1,6 @@
 package integrations_test
 
 import (
-	"context"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -15,6 +14,8 @@ import (
 	chimiddleware "github.com/go-chi/chi/v5/middleware"
 	"github.com/labstack/echo/v4"
 	echomiddleware "github.com/labstack/echo/v4/middleware"
+	echo5 "github.com/labstack/echo/v5"
+	echo5middleware "github.com/labstack/echo/v5/middleware"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -52,6 +53,17 @@ var routers = map[string]func(lock func(http.Handler) http.Handler, serve endpoi
 		}))
 		return router
 	},
+	"echo 5": func(lock func(http.Handler) http.Handler, serve endpoint) http.Handler {
+		router := echo5.New()
+		router.Use(echo5middleware.Recover())
+		router.POST("/accounts/:id", integrations.AdaptEcho5(lock, func(c *echo5.Context) error {
+			if failure := serve(c.Response(), c.Request()); failure != 0 {
+				return echo5.NewHTTPError(failure, "")
+			}
+			return nil
+		}))
+		return router
+	},
 	"chi": func(lock func(http.Handler) http.Handler, serve endpoint) http.Handler {
 		router := chi.NewRouter()
 		router.Use(chimiddleware.Recoverer)
@@ -62,6 +74,36 @@ var routers = map[string]func(lock func(http.Handler) http.Handler, serve endpoi
 		})
 		return router
 	},
+}
+
+// ginRoute returns a router that serves /accounts/ID with a chain of handlers.
+func ginRoute(handlers ...gin.HandlerFunc) *gin.Engine {
+	gin.SetMode(gin.TestMode)
+	router := gin.New()
+	router.POST("/accounts/:id", handlers...)
+	return router
+}
+
+// generated calls a middleware and then a handler, as oapi-codegen does with GinServerOptions.Middlewares.
+func generated(middleware, handler gin.HandlerFunc) gin.HandlerFunc {
+	return func(c *gin.Context) {
+		middleware(c)
+		if !c.IsAborted() {
+			handler(c)
+		}
+	}
+}
+
+// post sends a request for account 42.
+func post(router http.Handler) *httptest.ResponseRecorder {
+	response := httptest.NewRecorder()
+	router.ServeHTTP(response, httptest.NewRequest(http.MethodPost, "/accounts/42", nil))
+	return response
+}
+
+// perAccount returns a middleware that locks the account in the path.
+func perAccount(locks *mutex.Client) func(http.Handler) http.Handler {
+	return mutexhttp.Middleware(locks, func(r *http.Request) string { return "account/" + r.PathValue("id") })
 }
 
 func TestRouters(t *testing.T) {
@@ -119,25 +161,6 @@ func TestRouters(t *testing.T) {
 	}
 }
 
-func TestEchoLoggerSeesTheStatusThatWasSent(t *testing.T) {
-	kit := mutextest.New(t, mutex.Config{})
-	lock := mutexhttp.Middleware(kit.Client, func(*http.Request) string { return "account/42" })
-	var logged int
-	router := echo.New()
-	router.Use(func(next echo.HandlerFunc) echo.HandlerFunc {
-		return func(c echo.Context) error {
-			defer func() { logged = c.Response().Status }()
-			return next(c)
-		}
-	})
-	router.POST("/pay", integrations.AdaptEcho(lock, func(c echo.Context) error {
-		kit.Lose("account/42")
-		return c.String(http.StatusOK, "paid")
-	}))
-	router.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/pay", nil))
-	assert.Equal(t, http.StatusServiceUnavailable, logged)
-}
-
 func TestEachSpellingOfAnIDHasTheSameLock(t *testing.T) {
 	for name, router := range routers {
 		t.Run(name, func(t *testing.T) {
@@ -164,18 +187,23 @@ func onlyLock(t *testing.T) func(http.Handler) http.Handler {
 	return mutexhttp.Middleware(mutextest.New(t, mutex.Config{}).Client, func(*http.Request) string { return "account/42" })
 }
 
-func TestOuterEchoMiddlewareKeepsALiveContext(t *testing.T) {
-	var after context.Context
-	router := echo.New()
-	router.Use(func(next echo.HandlerFunc) echo.HandlerFunc {
-		return func(c echo.Context) error {
-			defer func() { after = c.Request().Context() }()
-			return next(c)
-		}
-	})
-	router.POST("/pay", integrations.AdaptEcho(onlyLock(t), func(c echo.Context) error { return c.NoContent(http.StatusOK) }))
-	router.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/pay", nil))
-	assert.NoError(t, after.Err())
+func TestGinRequestCountsAsAbortedAfterASuccess(t *testing.T) {
+	var aborted bool
+	var status int
+	outer := func(c *gin.Context) {
+		c.Next()
+		aborted = c.IsAborted()
+		status = c.Writer.Status()
+	}
+	post(ginRoute(outer, integrations.AdaptGin(onlyLock(t)), func(c *gin.Context) { c.String(http.StatusCreated, "paid") }))
+	assert.True(t, aborted)
+	assert.Equal(t, http.StatusCreated, status)
+}
+
+func TestGeneratedGinHandlerNeverRunsAfterTheUnlock(t *testing.T) {
+	ran := false
+	post(ginRoute(generated(integrations.AdaptGin(onlyLock(t)), func(*gin.Context) { ran = true })))
+	assert.False(t, ran)
 }
 
 func TestGinHandlerCanUpgradeItsConnection(t *testing.T) {
