@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"log/slog"
 	"os"
 	"path/filepath"
 
 	"github.com/aaravsoft/leasehold"
+	"github.com/aaravsoft/leasehold/mutex"
 )
 
 func ExampleOpen() {
@@ -16,7 +18,8 @@ func ExampleOpen() {
 		log.Fatal(err)
 	}
 	ctx := context.Background()
-	locks, err := leasehold.Open(ctx, "sqlite:"+filepath.Join(dir, "locks.db"), leasehold.Config{}) // or postgres://…
+	cfg := leasehold.Config{Mutex: mutex.Config{Logger: slog.Default()}}
+	locks, err := leasehold.Open(ctx, "sqlite:"+filepath.Join(dir, "locks.db"), cfg) // or postgres://…
 	if err != nil {
 		log.Fatal(err)
 	}

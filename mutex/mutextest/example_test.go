@@ -11,9 +11,9 @@ import (
 )
 
 // pay is the code under test.
-func pay(ctx context.Context, locks *mutex.Client, charge func()) error {
-	return locks.Do(ctx, "account/42", func(context.Context) error {
-		charge()
+func pay(ctx context.Context, locks *mutex.Client, charge func(context.Context)) error {
+	return locks.Do(ctx, "account/42", func(ctx context.Context) error {
+		charge(ctx)
 		return nil
 	}, mutex.WithWait(10*time.Millisecond))
 }
@@ -21,14 +21,14 @@ func pay(ctx context.Context, locks *mutex.Client, charge func()) error {
 // testPay tries the three things that can go wrong with a lock.
 func testPay(t *testing.T) {
 	kit := mutextest.New(t, mutex.Config{})
-	expect := func(want error, charge func()) {
+	expect := func(want error, charge func(context.Context)) {
 		if err := pay(t.Context(), kit.Client, charge); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}
-	mustNotCharge := func() { t.Error("charged without the lock") }
+	mustNotCharge := func(context.Context) { t.Error("charged without the lock") }
 
-	expect(mutex.ErrLost, func() { kit.Lose("account/42") })
+	expect(mutex.ErrLost, func(context.Context) { kit.Lose("account/42") })
 
 	release := kit.Hold("account/42")
 	expect(mutex.ErrHeld, mustNotCharge)

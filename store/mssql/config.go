@@ -28,6 +28,8 @@ type Config struct {
 	//
 	// Each connection string must name a database and have ApplicationIntent=ReadOnly, because a secondary may redirect
 	// other connections to the primary. Each secondary must be readable, which is not the default.
+	//
+	// A node inherits nothing from the primary's connection string, so repeat the user, the database and encrypt.
 	Replicas   []string
 	ReplicaDBs []*sql.DB
 

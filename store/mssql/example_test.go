@@ -5,24 +5,18 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	mssqldb "github.com/microsoft/go-mssqldb"
 
-	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
 
-// connect stands for the configuration of a service.
-func connect() (dsn string, done func()) {
-	sim := mssqlsim.New(mssqlsim.Options{})
-	return sim.DSN(), sim.Close
-}
-
 func ExampleOpen() {
-	dsn, done := connect() // "sqlserver://user:password@host?database=name"
+	dsn, done := connect() // "sqlserver://user:password@host?database=name&encrypt=true"
 	defer done()
 
 	st, err := mssql.Open(dsn, mssql.Config{})
@@ -34,7 +28,7 @@ func ExampleOpen() {
 	if err := st.EnsureSchema(ctx); err != nil {
 		panic(err)
 	}
-	locks, err := mutex.New(st, mutex.Config{})
+	locks, err := mutex.New(st, mutex.Config{Logger: slog.Default()})
 	if err != nil {
 		panic(err)
 	}
@@ -68,7 +62,7 @@ func ExampleStore_Diagnose() {
 func ExampleNew() {
 	dsn, done := connect()
 	defer done()
-	db, err := sql.Open("sqlserver", dsn) // the application's own pool
+	db, err := sql.Open("sqlserver", dsn) // a pool only for locks, so that no query can delay a renewal
 	if err != nil {
 		panic(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"log/slog"
 
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store/mysql"
@@ -21,12 +22,28 @@ func ExampleOpen() {
 		log.Print(err)
 		return
 	}
-	locks, err := mutex.New(st, mutex.Config{})
+	locks, err := mutex.New(st, mutex.Config{Logger: slog.Default()})
 	if err != nil {
 		log.Print(err)
 		return
 	}
 	defer locks.Close(ctx)
+}
+
+// With asynchronous or semisynchronous replication, list every node that can become primary. The nodes inherit nothing from
+// the first connection string, so each repeats ssl-mode.
+func ExampleOpen_replicas() {
+	st, err := mysql.Open("mysql://app@a,b/shop?ssl-mode=VERIFY_IDENTITY", mysql.Config{
+		PasswordFile: "/run/secrets/db",
+		Replicas: []string{
+			"mysql://app@a/shop?ssl-mode=VERIFY_IDENTITY",
+			"mysql://app@b/shop?ssl-mode=VERIFY_IDENTITY",
+		},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer st.Close()
 }
 
 func ExampleGrants() {

@@ -24,6 +24,8 @@ type Config struct {
 	// ReplicaPools holds the application's pools for such nodes, whose settings are not changed. List each node once,
 	// in either field. If any node is listed, a grant or a renewal counts only when all listed nodes show it. See
 	// [Store.Confirm].
+	//
+	// A node inherits nothing from the primary's connection string, so repeat the user, the database and sslmode.
 	Replicas     []string
 	ReplicaPools []*pgxpool.Pool
 

@@ -3,6 +3,7 @@ package postgres_test
 import (
 	"context"
 	"log"
+	"log/slog"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -14,7 +15,12 @@ import (
 func ExampleOpen() {
 	st, err := postgres.Open("postgres://app@a,b,c/name?sslmode=verify-full", postgres.Config{
 		// Every node that can become primary. Without them, a failover that loses commits can lose locks.
-		Replicas: []string{"postgres://app@a/name", "postgres://app@b/name", "postgres://app@c/name"},
+		// They inherit nothing from the string above, so each repeats sslmode.
+		Replicas: []string{
+			"postgres://app@a/name?sslmode=verify-full",
+			"postgres://app@b/name?sslmode=verify-full",
+			"postgres://app@c/name?sslmode=verify-full",
+		},
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -22,17 +28,18 @@ func ExampleOpen() {
 	if err := st.EnsureSchema(context.Background()); err != nil {
 		log.Fatal(err)
 	}
-	locks, err := mutex.New(st, mutex.Config{})
+	locks, err := mutex.New(st, mutex.Config{Logger: slog.Default(), CloseStore: true})
 	if err != nil {
 		log.Fatal(err)
 	}
-	_ = locks // at the end: locks.Close, then st.Close
+	defer locks.Close(context.Background())
 }
 
 // The invoice is only paid if the lock is still held when the transaction commits.
 func Example_fence() {
 	// db is the application's pool, on the same database as the locks.
-	pay := func(ctx context.Context, db *pgxpool.Pool, guard *mutex.Guard) error {
+	pay := func(db *pgxpool.Pool, guard *mutex.Guard) error {
+		ctx := guard.Context()
 		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
 			if _, err := tx.Exec(ctx, "UPDATE invoices SET paid = true WHERE id = 42"); err != nil {
 				return err
