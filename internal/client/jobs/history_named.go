@@ -7,10 +7,16 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// rowsPerRequest is the smallest number of rows that a store lists in one request.
-const rowsPerRequest = 100
+// Depending on the store, one request lists between smallPage and largePage rows.
+const (
+	smallPage = 100
+	largePage = store.MaxBatch
+)
 
-// ReadNamed is like [ReadAll], but only for the jobs with the given names. Finding their records takes at most about two
+// fewNames is a number of names that are always cheap to look up one by one.
+const fewNames = 20
+
+// ReadNamed is like [ReadAll], but only for the jobs with the given names. Finding their records takes at most a few
 // requests for each name, however many other jobs there are.
 func ReadNamed(ctx context.Context, st store.Inspector, names []string) ([]History, error) {
 	if len(names) == 0 {
@@ -40,7 +46,7 @@ func scanRecords(ctx context.Context, st store.Inspector, names []string) (map[s
 		}
 
 		scanned++
-		if scanned == rowsPerRequest*len(names) {
+		if scanned == scanLimit(len(names)) {
 			return lookUpRecords(ctx, st, names)
 		}
 		if r, ok := parse(row); ok && wanted[r.Name] {
@@ -48,6 +54,15 @@ func scanRecords(ctx context.Context, st store.Inspector, names []string) (map[s
 		}
 	}
 	return byName, nil
+}
+
+// scanLimit returns the number of rows after which a scan has cost a request for each name. For many names it assumes
+// large pages, or hundreds of lookups could replace a scan that had only a few requests to go.
+func scanLimit(names int) int {
+	if names <= fewNames {
+		return names * smallPage
+	}
+	return names * largePage
 }
 
 // lookUpRecords returns the records of the named jobs, with a request for each.

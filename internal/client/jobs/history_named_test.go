@@ -24,7 +24,7 @@ func TestReadNamedAgreesWithReadAll(t *testing.T) {
 		{Name: long + "2", Outcome: Succeeded},
 	}
 
-	for _, others := range []int{0, 3 * rowsPerRequest} {
+	for _, others := range []int{0, 3 * smallPage} {
 		synctest.Test(t, func(t *testing.T) {
 			runs := slices.Clone(named)
 			for i := range others {
@@ -51,4 +51,9 @@ func TestReadNamedNeedsNoStoreWithoutNames(t *testing.T) {
 	all, err := ReadNamed(t.Context(), nil, nil)
 	require.NoError(t, err)
 	require.Empty(t, all)
+}
+
+func TestManyLookupsNeverReplaceAScanOfFewerRequests(t *testing.T) {
+	require.Equal(t, 2000, scanLimit(20))
+	require.Equal(t, 10500, scanLimit(21), "MySQL and SQL Server list 500 rows in one request")
 }
