@@ -11,8 +11,9 @@ import (
 // directories. It finds a server's processes by their working directory. A killed server cannot free its System V
 // shared memory, so the function removes that too.
 //
-// On macOS, it also leaves System V semaphores behind, whose IDs are recorded nowhere. "postgres --check" (since
-// PostgreSQL 15) reclaims them as a restart would, and frees them when it exits. postmaster.opts begins with its path.
+// On macOS, a killed server also leaves System V semaphores behind, whose IDs are recorded nowhere. "postgres --check"
+// (since PostgreSQL 15) reclaims them as a restart would, and frees them when it exits. The file postmaster.opts begins
+// with the path of postgres.
 const removeScript = `working_in() {
 	[ -e /proc/self/cwd ] || { lsof -t -a -d cwd "$1"; return; }
 	for p in /proc/[0-9]*; do
