@@ -158,3 +158,24 @@ func TestListPrintsNothingIfAHistoryCannotBeRead(t *testing.T) {
 		assert.Empty(t, contents(t, a.stdout), name)
 	}
 }
+
+func TestLongListIsNotKeptInMemory(t *testing.T) {
+	t.Parallel()
+	st := tableContents{plain: 2 * longList}.create(t)
+	kept := 0
+	prepare := func(first []store.Lease) error {
+		kept = len(first)
+		return nil
+	}
+
+	listed := 0
+	for _, err := range lookAhead(st.List(t.Context(), ""), prepare) {
+		require.NoError(t, err)
+		listed++
+		if listed > longList { // as if the reader of the output had left
+			break
+		}
+	}
+	assert.Equal(t, longList, kept)
+	assert.Equal(t, longList+1, listed)
+}

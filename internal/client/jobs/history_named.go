@@ -31,7 +31,7 @@ func ReadNamed(ctx context.Context, st store.Inspector, names []string) ([]Histo
 }
 
 // scanRecords returns the records of the named jobs. Most locks are not jobs, so a scan usually needs only one request for
-// all names. But it also meets the records of other jobs, so it gives up once it has cost a request for each name.
+// all names. But it also meets the records of other jobs, so it gives up after [scanLimit] rows.
 func scanRecords(ctx context.Context, st store.Inspector, names []string) (map[string][]Run, error) {
 	wanted := map[string]bool{}
 	for _, name := range names {
@@ -56,8 +56,8 @@ func scanRecords(ctx context.Context, st store.Inspector, names []string) (map[s
 	return byName, nil
 }
 
-// scanLimit returns the number of rows after which a scan has cost a request for each name. For many names it assumes
-// large pages, or hundreds of lookups could replace a scan that had only a few requests to go.
+// scanLimit returns the number of rows after which a scan gives way to lookups, which is one page for each name. For many
+// names, it assumes large pages. Otherwise, the lookups could cost many times as much as the whole scan.
 func scanLimit(names int) int {
 	if names <= fewNames {
 		return names * smallPage

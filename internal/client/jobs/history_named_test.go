@@ -53,7 +53,7 @@ func TestReadNamedNeedsNoStoreWithoutNames(t *testing.T) {
 	require.Empty(t, all)
 }
 
-func TestManyLookupsNeverReplaceAScanOfFewerRequests(t *testing.T) {
+func TestScanLimit(t *testing.T) {
 	require.Equal(t, 2000, scanLimit(20))
 	require.Equal(t, 10500, scanLimit(21), "MySQL and SQL Server list 500 rows in one request")
 }
