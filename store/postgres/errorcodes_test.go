@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -85,6 +86,8 @@ func TestRefusalAfterAResetIsAnOutage(t *testing.T) {
 func TestUntrustedCertificateMeansTheSameOnLinuxAndMacOS(t *testing.T) {
 	for _, cause := range []error{
 		x509.UnknownAuthorityError{},
+		x509.CertificateInvalidError{Reason: x509.Expired},
+		&tls.CertificateVerificationError{Err: x509.SystemRootsError{}},
 		errors.New("x509: “db” certificate is not trusted"),
 		errors.New("x509: “db” certificate is not standards compliant"),
 	} {
