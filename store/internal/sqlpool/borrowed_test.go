@@ -13,14 +13,16 @@ import (
 func TestLoginSavesThePingOnlyForItsOwnConnection(t *testing.T) {
 	for name, c := range map[string]struct {
 		older bool          // the application uses an older connection during the login
+		alone bool          // no call waits for the login
 		login error         // the result of the login
 		quiet time.Duration // the time between the login and the next call
 		pings int64
 	}{
-		"the only connection":   {},
-		"after a quiet time":    {quiet: maxQuiet + time.Second, pings: 1},
-		"beside an older one":   {older: true, pings: 1},
-		"after a refused login": {older: true, login: assert.AnError, pings: 1},
+		"the only connection":    {},
+		"without a waiting call": {alone: true, pings: 1},
+		"after a quiet time":     {quiet: maxQuiet + time.Second, pings: 1},
+		"beside an older one":    {older: true, pings: 1},
+		"after a refused login":  {older: true, login: assert.AnError, pings: 1},
 	} {
 		bubble(t, name, func(t *testing.T) {
 			s := &server{}
@@ -37,7 +39,10 @@ func TestLoginSavesThePingOnlyForItsOwnConnection(t *testing.T) {
 			}
 
 			s.login = func(context.Context) error {
-				b.doubtAll() // as a call does that arrives during the login
+				if !c.alone { // do what a call does that arrives during the login
+					b.doubtAll()
+					b.waiters[0].waiting.Store(true)
+				}
 				return c.login
 			}
 			first, err := b.take(t.Context(), Call{})
