@@ -33,9 +33,10 @@ func checkRoute(t testing.TB, newRouter setup) {
 		stopped = ctx.Err() != nil
 	})
 	request := httptest.NewRequest(http.MethodPost, "/accounts/4%32", nil) // 42, percent-encoded
-	router.ServeHTTP(httptest.NewRecorder(), request)
+	response := httptest.NewRecorder()
+	router.ServeHTTP(response, request)
 	if !stopped {
-		t.Error("the work did not run with the guard's context")
+		t.Errorf("status %d: the work did not run, or losing the lock did not cancel it", response.Code)
 	}
 }
 
@@ -177,7 +178,6 @@ type failureRecorder struct {
 	failed bool
 }
 
-func (r *failureRecorder) Error(...any)          { r.failed = true }
 func (r *failureRecorder) Errorf(string, ...any) { r.failed = true }
 
 func handlerOf(work func(context.Context)) http.HandlerFunc {
