@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/store/internal/budget"
 )
 
 func TestLoginSavesThePingOnlyForItsOwnConnection(t *testing.T) {
@@ -60,4 +62,17 @@ func TestLoginSavesThePingOnlyForItsOwnConnection(t *testing.T) {
 			assert.Equal(t, c.pings, s.pings.Load())
 		})
 	}
+}
+
+func TestCallYieldsOnlyToWaitersOfHigherPriority(t *testing.T) {
+	db := sql.OpenDB(&server{})
+	defer db.Close()
+	b := newBorrowedSessions(db, engine)
+	b.waiters[budget.Renewing].waiting.Store(true)
+
+	_, delay := b.admit(newDemand(t.Context(), Call{Priority: budget.Ordinary}))
+	assert.Positive(t, delay)
+
+	_, delay = b.admit(newDemand(t.Context(), Call{Priority: budget.Renewing}))
+	assert.Zero(t, delay)
 }
