@@ -8,6 +8,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/client/progress"
 	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
+	"github.com/aaravsoft/leasehold/internal/protocol/errtext"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -25,7 +26,7 @@ func (g *Guard) beginError(err error) error {
 		}
 	}
 
-	err = fmt.Errorf("guard: do %q: begin: %w", g.Name(), err)
+	err = fmt.Errorf("guard: do %q: begin: %w%s", g.Name(), err, errtext.Omitted(err))
 	if errors.Is(err, store.ErrUnclear) {
 		// A statement that prepares the transaction has timed out. By default, ErrUnclear counts as a commit in doubt. No
 		// commit was sent, so record on the error that the call has only started.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/aaravsoft/leasehold/internal/protocol/errtext"
 )
 
 // Diagnoser is implemented by stores that can check their setup.
@@ -44,7 +46,7 @@ func FailedCheck(check string, err error) Finding {
 	if wrong, ok := errors.AsType[*MisconfiguredError](err); ok {
 		f.Remedy = wrong.Remedy
 		if wrong.Err != nil {
-			f.Found = wrong.Err.Error()
+			f.Found = errtext.Of(wrong.Err)
 		} else if what, remedy, ok := strings.Cut(wrong.Remedy, ": "); ok {
 			f.Found = what
 			f.Remedy = remedy

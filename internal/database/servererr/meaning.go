@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
+	"github.com/aaravsoft/leasehold/internal/protocol/errtext"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -134,14 +135,14 @@ type AdviceError struct {
 	Err    error
 }
 
-func (e *AdviceError) Error() string { return e.Err.Error() + " (" + e.Remedy + ")" }
+func (e *AdviceError) Error() string { return errtext.Of(e.Err) + " (" + e.Remedy + ")" }
 
 func (e *AdviceError) Unwrap() error { return e.Err }
 
 // FailedCheck is like [store.FailedCheck], but uses the remedy of an [AdviceError] if err has one.
 func FailedCheck(check string, err error) store.Finding {
 	if advice, ok := errors.AsType[*AdviceError](err); ok {
-		return store.Finding{Check: check, Found: advice.Err.Error(), Remedy: advice.Remedy, Problem: true}
+		return store.Finding{Check: check, Found: errtext.Of(advice.Err), Remedy: advice.Remedy, Problem: true}
 	}
 	return store.FailedCheck(check, err)
 }
