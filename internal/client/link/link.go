@@ -85,6 +85,9 @@ type Shared struct {
 	// Committed is set when a DoTx under this lock has committed.
 	Committed atomic.Bool
 
+	// HeldTooLong is set if the maximum hold is what has canceled the context.
+	HeldTooLong atomic.Bool
+
 	// PartLoss is the first loss of any part, if this grant belongs to a composite lock.
 	PartLoss atomic.Pointer[error]
 }
