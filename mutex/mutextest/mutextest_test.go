@@ -132,7 +132,7 @@ func TestMistakesFailTheTest(t *testing.T) {
 		kit.Lose("other")
 	})
 	require.Len(t, s.failures, 4)
-	for i, want := range []string{`"forgotten" is held`, `does not hold "free"`, `does not hold "other"`, `"forgotten" is still held`} {
+	for i, want := range []string{`"forgotten" is held`, `does not hold "free"`, `does not hold "other"; it holds ["forgotten"]`, `"forgotten" is still held`} {
 		require.Contains(t, s.failures[i], want)
 	}
 }
