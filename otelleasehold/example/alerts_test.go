@@ -57,6 +57,7 @@ func TestAlertsFire(t *testing.T) {
 	if !*withPrometheus {
 		t.Skip("only with -prometheus")
 	}
+	t.Parallel()
 	st := faultstore.Wrap(memory.New())
 	s, err := newService(st, noop.NewTracerProvider(), time.Hour)
 	require.NoError(t, err)
@@ -70,22 +71,62 @@ func TestAlertsFire(t *testing.T) {
 	})
 	settle := func() { request(t.Context(), s, http.MethodPost, "/settle/42") }
 	api := startPrometheus(t, server.Listener.Addr().String())
-	await := func(query string) {
-		require.Eventually(t, func() bool { return hasResult(api, query) }, 4*time.Minute, time.Second, query)
-		t.Log("seen:", query)
-	}
 
 	callers.Go(settle)
-	await(`sum_over_time(leasehold_locks{leasehold_state="held"}[1m]) > 3`)
-	await(`absent(last_over_time(ALERTS[1h]))`)
+	await(t, api, `sum_over_time(leasehold_locks{leasehold_state="held"}[1m]) > 3`)
+	await(t, api, `absent(last_over_time(ALERTS[1h]))`)
 
 	st.Add(faultstore.Fault{Ops: faultstore.All, Fail: &store.UnavailableError{}})
 	for range 11 {
 		callers.Go(settle)
 	}
 	for _, alert := range []string{"LeaseholdLockLost", "LeaseholdCallersPileUp", "LeaseholdStoreFailing"} {
-		await(fmt.Sprintf(`ALERTS{alertname=%q, alertstate="firing"}`, alert))
+		await(t, api, fmt.Sprintf(`ALERTS{alertname=%q, alertstate="firing"}`, alert))
 	}
+}
+
+// With a short wait, no request reaches its timeout. The circuit breaker stays closed, and no lock is at risk, so only
+// leasehold.failures can fire the alert.
+func TestHungStoreFiresItsAlertDespiteAShortWait(t *testing.T) {
+	if !*withPrometheus {
+		t.Skip("only with -prometheus")
+	}
+	t.Parallel()
+	s, err := newService(hungStore{memory.New()}, noop.NewTracerProvider(), 0)
+	require.NoError(t, err)
+	server := httptest.NewServer(s)
+	var caller sync.WaitGroup
+	t.Cleanup(func() {
+		caller.Wait()
+		server.Close()
+		s.locks.Close(context.Background())
+	})
+	api := startPrometheus(t, server.Listener.Addr().String())
+
+	caller.Go(func() {
+		for i := 0; t.Context().Err() == nil; i++ {
+			_, err := s.locks.Lock(context.Background(), fmt.Sprint("settle/", i), mutex.WithWait(2*time.Second))
+			assert.ErrorIs(t, err, mutex.ErrUnavailable)
+		}
+	})
+
+	await(t, api, `ALERTS{alertname="LeaseholdStoreFailing", alertstate="firing"}`)
+	await(t, api, `sum(leasehold_breaker_changes_total) == 0`)
+}
+
+// hungStore never responds to an Acquire.
+type hungStore struct{ store.Store }
+
+func (hungStore) Acquire(ctx context.Context, _ store.Claim) (store.Lease, error) {
+	<-ctx.Done()
+	return store.Lease{}, &store.UnavailableError{Op: "acquire", Err: ctx.Err()}
+}
+
+// await waits until a query of Prometheus has a result.
+func await(t *testing.T, api, query string) {
+	t.Helper()
+	require.Eventually(t, func() bool { return hasResult(api, query) }, 4*time.Minute, time.Second, query)
+	t.Log("seen:", query)
 }
 
 // startPrometheus starts a server on a free port of this machine, and returns the URL of its API.

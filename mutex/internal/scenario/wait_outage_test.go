@@ -12,7 +12,7 @@ import (
 	. "github.com/aaravsoft/leasehold/mutex"
 )
 
-// TestOutagesThatALockSurvives checks the last two columns of "Choosing a TTL" in docs/settings.md.
+// TestOutagesThatALockSurvives checks the outages in the table of "Choosing a TTL" in docs/settings.md.
 func TestOutagesThatALockSurvives(t *testing.T) {
 	for ttl, column := range map[time.Duration]time.Duration{
 		2 * time.Second:  time.Second,
