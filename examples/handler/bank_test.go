@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -49,6 +50,15 @@ func TestPay(t *testing.T) {
 				return nil
 			}
 		}, []int{503}, 500},
+		"lost, and the work has its own error": {func(b *bank, kit *mutextest.Kit) {
+			b.verify = func(context.Context, int64) error {
+				kit.Lose("account/42")
+				return errors.New("signal: killed")
+			}
+		}, []int{503}, 500},
+		"the work fails": {func(b *bank, _ *mutextest.Kit) {
+			b.verify = func(context.Context, int64) error { return errors.New("declined") }
+		}, []int{500}, 500},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
