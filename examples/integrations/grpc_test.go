@@ -2,8 +2,11 @@ package integrations
 
 import (
 	"context"
+	"log"
 	"net"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -63,4 +66,24 @@ func TestUnaryLock(t *testing.T) {
 	kit.Hold("free") // it was released
 	kit.Outage()
 	assert.Equal(t, codes.Unavailable, call("down").Code())
+}
+
+func TestUnaryLockLogsALoss(t *testing.T) {
+	var logged strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged)
+
+	synctest.Test(t, func(t *testing.T) {
+		kit := mutextest.New(t, mutex.Config{})
+		intercept := UnaryLock(kit.Client, func(string, any) string { return "account/42" })
+
+		_, err := intercept(t.Context(), nil, &grpc.UnaryServerInfo{}, func(ctx context.Context, _ any) (any, error) {
+			kit.Outage()
+			<-ctx.Done()
+			return nil, status.Error(codes.Internal, "signal: killed")
+		})
+
+		assert.Equal(t, codes.Aborted, status.Code(err))
+		assert.Regexp(t, `WARN .*account/42\S* lost: `, logged.String())
+	})
 }

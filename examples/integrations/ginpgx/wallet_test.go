@@ -58,6 +58,12 @@ func TestPay(t *testing.T) {
 		"lost": {func(kit *mutextest.Kit, w *Wallet) {
 			w.Approve = func(context.Context, string) error { kit.Lose("account/42"); return nil }
 		}, http.StatusServiceUnavailable, false, 100},
+		"lost, and the work has its own error": {func(kit *mutextest.Kit, w *Wallet) {
+			w.Approve = func(context.Context, string) error {
+				kit.Lose("account/42")
+				return errTooLow
+			}
+		}, http.StatusServiceUnavailable, false, 100},
 	} {
 		t.Run(name, func(t *testing.T) {
 			kit := mutextest.New(t, mutex.Config{})
