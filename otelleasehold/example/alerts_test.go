@@ -69,16 +69,15 @@ func TestAlertsFire(t *testing.T) {
 		server.Close()
 		s.locks.Close(context.Background())
 	})
-	settle := func() { request(t.Context(), s, http.MethodPost, "/settle/42") }
 	api := startPrometheus(t, server.Listener.Addr().String())
 
-	callers.Go(settle)
+	callers.Go(func() { request(t.Context(), s, http.MethodPost, "/settle/42") })
 	await(t, api, `sum_over_time(leasehold_locks{leasehold_state="held"}[1m]) > 3`)
 	await(t, api, `absent(last_over_time(ALERTS[1h]))`)
 
 	st.Add(faultstore.Fault{Ops: faultstore.All, Fail: &store.UnavailableError{}})
-	for range 11 {
-		callers.Go(settle)
+	for range 11 { // the handler's own callers cannot pile up, because they wait for only 10 s
+		callers.Go(func() { _ = s.locks.Do(t.Context(), "settle/42", s.charge) })
 	}
 	for _, alert := range []string{"LeaseholdLockLost", "LeaseholdCallersPileUp", "LeaseholdStoreFailing"} {
 		await(t, api, fmt.Sprintf(`ALERTS{alertname=%q, alertstate="firing"}`, alert))
