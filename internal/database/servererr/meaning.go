@@ -20,8 +20,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/internal/protocol/errtext"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
 )
 

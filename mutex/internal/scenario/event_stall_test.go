@@ -230,6 +230,45 @@ func TestOneBlockedRowIsCountedOnlyIfNothingElseWorks(t *testing.T) {
 	}
 }
 
+func TestSeveralBlockedRowsAreNotCountedBesideGrants(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWatched(t)
+		for i := range 4 {
+			w.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Name: nth(i), Fail: busyFault.Fail})
+		}
+		w.callFor(12*time.Second, lockBriefly)
+		require.Positive(t, w.counted(), "so far, the whole table may be blocked")
+
+		require.NoError(t, lockBriefly(t.Context(), w, "other"))
+		w.callFor(12*time.Second, lockBriefly)
+		require.Zero(t, w.counted())
+	})
+}
+
+func TestRefusalsAndRenewalsDoNotHideAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWatched(t)
+		defer mustLock(t, w.locks, "renewed", WithTTL(6*time.Second)).Unlock()
+		defer mustLock(t, w.healthy(Config{}), "one").Unlock()
+		w.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Name: "one"}) // exempts the name from the next fault
+		w.faults.Add(busyFault)
+		both := func(ctx context.Context, w *watched, name string) error {
+			return errors.Join(lockBriefly(ctx, w, name), lockOneName(ctx, w, name))
+		}
+
+		// The second round repeats the names of the first, and the last has more names than the client remembers.
+		for _, d := range []time.Duration{12 * time.Second, 12 * time.Second, 2 * time.Minute} {
+			w.callFor(d, both)
+			require.Positive(t, w.counted())
+			require.NotRegexp(t, "taken again", w.lines())
+		}
+
+		time.Sleep(3 * time.Minute)
+		w.callFor(3*time.Second, lockOneName)
+		require.Regexp(t, "taken again", w.lines(), "nothing has failed for a long time")
+	})
+}
+
 func TestStallIsReportedAfterFiveSeconds(t *testing.T) {
 	lock := func(w *watched, wait time.Duration) {
 		_, err := w.locks.Lock(w.t.Context(), "one", WithWait(wait))
@@ -241,7 +280,7 @@ func TestStallIsReportedAfterFiveSeconds(t *testing.T) {
 		cause string // empty if nothing is reported
 	}{
 		"one long wait": {func(w *watched) { lock(w, 5*time.Second) }, "does not respond"},
-		"one timeout":   {func(w *watched) { lock(w, 0) }, "timed out"},
+		"one timeout":   {func(w *watched) { lock(w, 0) }, "timed out.*does not respond"},
 		"after a lock timeout": {func(w *watched) {
 			w.repair()
 			w.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Fail: busyFault.Fail, Times: 1})
@@ -250,9 +289,14 @@ func TestStallIsReportedAfterFiveSeconds(t *testing.T) {
 		}, "does not respond.*an earlier attempt.*lock timeout"},
 		"two short waits, far apart": {func(w *watched) {
 			lock(w, time.Second)
-			time.Sleep(6 * time.Minute)
+			time.Sleep(3 * time.Minute)
 			lock(w, time.Second)
 		}, ""},
+		"two short waits, two minutes apart": {func(w *watched) {
+			lock(w, time.Second)
+			time.Sleep(2 * time.Minute)
+			lock(w, time.Second)
+		}, "does not respond"},
 		"Close": {func(w *watched) {
 			var closing sync.WaitGroup
 			defer closing.Wait()
