@@ -63,8 +63,8 @@ func (w *outageWatch) responded() {
 	}
 }
 
-// refusedByRead records that a read has told the callers why they cannot have a name. That ends the name's stall, but only
-// an Acquire can show that an outage is over.
+// refusedByRead records that a read has told the callers why they cannot have a name. That ends the name's stall, but a
+// read cannot show that an outage is over.
 func (w *outageWatch) refusedByRead(name string) { w.stalls.remove(name) }
 
 // failed records a request that has failed or timed out.

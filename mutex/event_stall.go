@@ -22,7 +22,7 @@ type stalls struct {
 
 type stalledName struct {
 	name      string
-	since     time.Time // when its requests began to stall
+	first     time.Time // when the first of its stalled requests ended
 	latest    time.Time // when the last of them ended
 	overtaken bool      // another name has been granted since then
 }
@@ -33,10 +33,10 @@ func (s *stalls) add(name string, since time.Time) time.Duration {
 		s.since = since
 	}
 
-	entry := stalledName{name: name, since: since, latest: time.Now()}
+	entry := stalledName{name: name, first: time.Now(), latest: time.Now()}
 	for _, known := range s.names {
 		if known.name == name && time.Since(known.latest) < maxStallGap {
-			entry.since = known.since
+			entry.first = known.first
 		}
 	}
 	s.remove(name)
@@ -85,6 +85,7 @@ func (s *stalls) onlyItsRow(renewedAt time.Time) bool {
 		servedAt = renewedAt
 	}
 
+	// A grant during the first stalled request proves nothing, because the outage may have begun just after that grant.
 	row := s.names[len(s.names)-1]
-	return servedAt.After(row.since) && time.Since(servedAt) < warnEvery
+	return servedAt.After(row.first) && time.Since(servedAt) < warnEvery
 }

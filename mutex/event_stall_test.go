@@ -22,6 +22,19 @@ func TestStallsRememberOnlyRecentNames(t *testing.T) {
 		time.Sleep(maxStallGap)
 		name := s.names[0].name
 		require.Zero(t, s.add(name, time.Now()))
-		require.Equal(t, []stalledName{{name: name, since: time.Now(), latest: time.Now()}}, s.names)
+		require.Equal(t, []stalledName{{name: name, first: time.Now(), latest: time.Now()}}, s.names)
+	})
+}
+
+func TestGrantJustBeforeAnOutageDoesNotHideIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s stalls
+		sent := time.Now()
+		time.Sleep(time.Millisecond)
+		s.grant("other")
+		time.Sleep(maxStall)
+
+		require.Equal(t, maxStall, s.add("job", sent))
+		require.False(t, s.onlyItsRow(time.Time{}))
 	})
 }

@@ -37,6 +37,7 @@ func TestFatalErrorKeepsTheServersMessage(t *testing.T) {
 
 			fatal, _ := errors.AsType[mssqldb.ServerError](err)
 			require.EqualError(t, &store.UnavailableError{Err: redactedError{fatal}}, "store unavailable: redacted")
+			require.EqualError(t, &store.UnavailableError{Err: errors.New(fatal.Error())}, "store unavailable: "+fatal.Error())
 		})
 		bubble(t, name+" at the start of a transaction", func(t *testing.T) {
 			b := newBank(t)

@@ -150,6 +150,9 @@ func TestOutageIsReportedHoweverBrieflyCallersWait(t *testing.T) {
 func TestWorkingStoreIsNotReported(t *testing.T) {
 	calls := maps.Clone(briefCalls)
 	calls["Borrow that leaves at once"] = hangingUpAfter(time.Millisecond, borrowBriefly)
+	calls["a semaphore without a wait"] = func(ctx context.Context, w *watched, _ string) error {
+		return w.locks.Counted("one", 20).Do(ctx, workFor(0), WithWait(0))
+	}
 	stallBriefly := func(fault faultstore.Fault) func(*watched) {
 		return func(w *watched) {
 			for _, at := range []time.Duration{2 * time.Second, 20 * time.Second} {
@@ -172,6 +175,10 @@ func TestWorkingStoreIsNotReported(t *testing.T) {
 		"contention":   holdAll,
 		"brief hangs":  stallBriefly(hangFault),
 		"brief blocks": stallBriefly(busyFault),
+		"contention and brief blocks": func(w *watched) {
+			holdAll(w)
+			stallBriefly(faultstore.Fault{Ops: faultstore.Acquire | faultstore.Renew, Fail: busyFault.Fail})(w)
+		},
 		"contention, and some reads are blocked": func(w *watched) {
 			holdAll(w)
 			w.store.fail = func(context.Context) error {
@@ -201,6 +208,7 @@ func TestOneBlockedRowIsCountedOnlyIfNothingElseWorks(t *testing.T) {
 			w := newWatched(t)
 			w.faults.Add(fault)
 			w.callFor(3*time.Second, lockOneName)
+			time.Sleep(time.Second) // the request is canceled a little after its caller has left
 			for range 2 {
 				require.NoError(t, lockBriefly(t.Context(), w, "other"))
 				w.callFor(15*time.Second, lockOneName)
@@ -242,6 +250,10 @@ func TestSeveralBlockedRowsAreNotCountedBesideGrants(t *testing.T) {
 		require.NoError(t, lockBriefly(t.Context(), w, "other"))
 		w.callFor(12*time.Second, lockBriefly)
 		require.Zero(t, w.counted())
+
+		w.faults.Add(busyFault)
+		w.callFor(3*time.Second, lockOneName)
+		require.Positive(t, w.counted(), "a further name is blocked")
 	})
 }
 
@@ -266,6 +278,29 @@ func TestRefusalsAndRenewalsDoNotHideAnOutage(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		w.callFor(3*time.Second, lockOneName)
 		require.Regexp(t, "taken again", w.lines(), "nothing has failed for a long time")
+	})
+}
+
+func TestOnlyErrorsOfTheCurrentOutageAreReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWatched(t)
+		failOnce := downFault
+		failOnce.Times = 1
+		for range 2 {
+			w.faults.Add(failOnce)
+			require.NoError(t, lockBriefly(t.Context(), w, "one"))
+		}
+		require.Empty(t, w.lines())
+
+		w.faults.Add(hangFault)
+		w.callFor(12*time.Second, lockBriefly)
+		require.NotContains(t, w.lines()[0], errDown.Error())
+
+		w.faults.Clear()
+		w.faults.Add(failOnce)
+		w.faults.Add(hangFault)
+		w.callFor(time.Minute, lockBriefly)
+		require.Contains(t, w.lines()[1], errDown.Error())
 	})
 }
 
