@@ -147,6 +147,18 @@ func TestOutageIsReportedHoweverBrieflyCallersWait(t *testing.T) {
 	}
 }
 
+func TestBorrowReportsTheStoresOwnError(t *testing.T) {
+	for _, err := range []error{&MisconfiguredError{Remedy: "create the table"}, downError(ErrNotConfirmed)} {
+		bubble(t, err.Error(), func(t *testing.T) {
+			w := newWatched(t)
+			w.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Fail: err})
+			w.callFor(12*time.Second, borrowBriefly)
+			require.Len(t, w.lines(), 1)
+			require.Contains(t, w.lines()[0], err.Error())
+		})
+	}
+}
+
 func TestWorkingStoreIsNotReported(t *testing.T) {
 	calls := maps.Clone(briefCalls)
 	calls["Borrow that leaves at once"] = hangingUpAfter(time.Millisecond, borrowBriefly)
