@@ -10,6 +10,7 @@ const (
 	// like one long stall in an idle process.
 	maxStallGap = 3 * time.Minute
 
+	// maxStalledNames limits the memory and the work for each request in an outage, in which every name stalls.
 	maxStalledNames = 32
 )
 
