@@ -24,41 +24,52 @@ import (
 
 func TestFenceNeverKeepsAPlanThatScansTheTable(t *testing.T) {
 	t.Parallel()
-	for _, rows := range []int{0, 1, 50} {
-		for _, mode := range []string{"auto", "force_generic_plan", "force_custom_plan"} {
-			t.Run(fmt.Sprint(mode, " with ", rows, " rows"), func(t *testing.T) {
-				ctx := t.Context()
-				dsn := pgtest.Shared(t)
-				cfg := newTable(t, dsn)
-				s := ready(t, dsn, cfg)
-				conn, err := pgx.Connect(ctx, with(dsn, "plan_cache_mode", mode))
-				require.NoError(t, err)
-				defer conn.Close(ctx)
+	const burst = 10_000
+	for _, test := range []struct{ live, dead int }{{0, 0}, {1, 0}, {50, 0}, {0, burst}, {2, burst}, {30, burst}} {
+		t.Run(fmt.Sprintf("%d rows after a burst of %d", test.live, test.dead), func(t *testing.T) {
+			dsn := pgtest.Shared(t)
+			cfg := newTable(t, dsn)
+			s := ready(t, dsn, cfg)
+			table := quote(cfg.Schema, cfg.Table)
+			fillAndVacuum(t, dsn, table, test.live, test.dead)
+			grant, err := s.Acquire(t.Context(), claim("job", time.Hour))
+			require.NoError(t, err)
 
-				table := pgx.Identifier{cfg.Schema, cfg.Table}.Sanitize()
-				_, err = conn.Exec(ctx, "INSERT INTO "+table+
-					" SELECT n, n, now(), now(), now() + interval '1 hour' FROM generate_series(1, $1::int) AS n", rows)
-				require.NoError(t, err)
-				_, err = conn.Exec(ctx, "VACUUM ANALYZE "+table)
-				require.NoError(t, err)
-				grant, err := s.Acquire(ctx, claim("job", time.Hour))
-				require.NoError(t, err)
+			for _, mode := range []string{"auto", "force_generic_plan", "force_custom_plan"} {
+				t.Run(mode, func(t *testing.T) {
+					ctx := t.Context()
+					conn, err := pgx.Connect(ctx, with(dsn, "plan_cache_mode", mode))
+					require.NoError(t, err)
+					defer conn.Close(ctx)
 
-				tx, err := conn.Begin(ctx)
-				require.NoError(t, err)
-				const fences = 10 // the server decides on its plan after five
-				for range fences {
-					require.NoError(t, s.Fence(ctx, tx, grant))
-				}
+					tx, err := conn.Begin(ctx)
+					require.NoError(t, err)
+					const fences = 10 // the server decides on its plan after five
+					for range fences {
+						require.NoError(t, s.Fence(ctx, tx, grant))
+					}
 
-				var scans, fetched int
-				const counters = "SELECT seq_scan, idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relid = $1::text::regclass"
-				require.NoError(t, tx.QueryRow(ctx, counters, table).Scan(&scans, &fetched))
-				assert.Zero(t, scans)
-				assert.Equal(t, fences, fetched)
-			})
-		}
+					var scans, fetched int
+					const counters = "SELECT seq_scan, idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relid = $1::text::regclass"
+					require.NoError(t, tx.QueryRow(ctx, counters, table).Scan(&scans, &fetched))
+					assert.Zero(t, scans)
+					assert.Equal(t, fences, fetched)
+				})
+			}
+		})
 	}
+}
+
+// fillAndVacuum leaves only the live rows in a table, but its index keeps the pages of the dead rows too.
+func fillAndVacuum(t *testing.T, dsn, table string, live, dead int) {
+	t.Helper()
+	const insert = "INSERT INTO %s SELECT %s, n, now(), now(), now() + interval '1 hour' FROM generate_series(1, %d) AS n"
+	const longName = "rpad(n::text, 200, '.')" // so that few rows make a large index
+	exec(t, dsn, fmt.Sprintf(insert, table, "n", live))
+
+	// After a DELETE, the snapshots of parallel tests could keep VACUUM from removing these rows.
+	exec(t, dsn, "BEGIN; "+fmt.Sprintf(insert, table, longName, dead)+"; ROLLBACK")
+	exec(t, dsn, "VACUUM ANALYZE "+table)
 }
 
 func TestFenceIsNotPlannedEachTime(t *testing.T) {
