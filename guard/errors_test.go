@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"net"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -47,35 +45,6 @@ func TestLostError(t *testing.T) {
 		require.NotEqual(t, "unknown", r.String())
 	}
 	require.Equal(t, "unknown", Reason(0).String())
-}
-
-func TestLossNamesTheRefusalBeforeATimeout(t *testing.T) {
-	down := errors.New("down")
-	full := errors.New("full")
-	timeout := store.ErrLimit
-	for name, c := range map[string]struct {
-		renewals []error
-		text     string
-	}{
-		"refusals, then timeouts": {[]error{down, full, timeout, timeout}, "timed out; an earlier attempt: full"},
-		"a refusal comes last":    {[]error{full, timeout, down}, "down"},
-		"a success in between":    {[]error{full, nil, timeout}, "timed out"},
-	} {
-		bubble(t, name, func(t *testing.T) {
-			r := newRig(t, t.Context())
-			for _, err := range c.renewals {
-				time.Sleep(time.Millisecond)
-				r.Report(clock.Stamp(nil, r.now()), err)
-			}
-			<-r.g.Context().Done()
-
-			var lost *LostError
-			require.ErrorAs(t, r.g.Err(), &lost)
-			require.Regexp(t, `\): `+c.text+`$`, lost.Error())
-			require.Same(t, c.renewals[len(c.renewals)-1], lost.Err)
-			require.NotErrorIs(t, lost, full, "only the text has the earlier error")
-		})
-	}
 }
 
 func TestCarried(t *testing.T) {

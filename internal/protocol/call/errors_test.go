@@ -8,6 +8,8 @@ import (
 	"net"
 	"runtime"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -114,4 +116,28 @@ func TestErrorsThatPassUntouched(t *testing.T) {
 			assert.Same(t, want, err)
 		})
 	}
+}
+
+func TestWithEarlierChangesOnlyTheTextOfACopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, timeout := call.Read(t.Context(), call.New(nil), "read", time.Second, func(ctx context.Context) (int, error) {
+			<-ctx.Done()
+			return 0, &store.UnavailableError{Unclear: true, Busy: true, RetryAfter: time.Minute, Err: errEngine}
+		})
+		text := timeout.Error()
+		earlier := &store.MisconfiguredError{Remedy: "grant UPDATE"}
+
+		var got *store.UnavailableError
+		require.ErrorAs(t, call.WithEarlier(timeout, earlier), &got)
+		assert.ErrorContains(t, got, "grant UPDATE")
+		assert.Equal(t, &store.UnavailableError{Op: "read", Unclear: true, Busy: true, RetryAfter: time.Minute, Err: got.Err}, got)
+		assert.Equal(t, classes(timeout), classes(got))
+		assert.ErrorIs(t, got, store.ErrLimit)
+		assert.ErrorIs(t, got, errEngine)
+		assert.EqualError(t, timeout, text)
+
+		wrapped := fmt.Errorf("a wrapper: %w", timeout)
+		assert.Same(t, wrapped, call.WithEarlier(wrapped, earlier))
+		assert.Same(t, timeout, call.WithEarlier(timeout, nil))
+	})
 }
