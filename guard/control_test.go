@@ -48,7 +48,9 @@ func TestReports(t *testing.T) {
 		for _, err := range []error{errDown, nil, errDown, store.ErrLost} {
 			r.Report(Now(), err)
 		}
-		require.Equal(t, 1, r.State().Loss.Attempts)
+		loss := r.State().Loss
+		require.NotNil(t, loss)
+		require.Equal(t, 1, loss.Attempts)
 	})
 
 	bubble(t, "OnChange hears of failed work at once", func(t *testing.T) {

@@ -41,8 +41,12 @@ func Example() {
 
 	err := g.Do(func(ctx context.Context) error {
 		k.held.Store(false) // somebody deletes the key during the work
-		<-ctx.Done()
-		return ctx.Err()
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(10 * time.Second): // the rest of the work
+			return nil
+		}
 	})
 	if lost, ok := errors.AsType[*guard.LostError](err); ok {
 		fmt.Println(lost.Name, "is", lost.Reason)

@@ -29,6 +29,8 @@ func TestContextEndsFirst(t *testing.T) {
 		}
 		go r.lose(Taken)
 		synctest.Wait()
+		blocked := second.Swap(true) // no later call may block, or a failed test would hang
+		require.True(t, blocked, "the loss is about to end the context")
 		require.NoError(t, r.g.Context().Err(), "the context has not ended yet")
 		return r, func() { close(gate) }
 	}

@@ -3,6 +3,7 @@ package guard
 import (
 	"context"
 	"errors"
+	"flag"
 	"slices"
 	"sync"
 	"testing"
@@ -31,9 +32,19 @@ type rig struct {
 	suspended, step time.Duration
 	events          []string // "lost" and "release", in order
 	causeAtRelease  error    // of the guard's context
+
+	lastReading  time.Duration
+	sameReadings int    // how often the clock has been read since time last passed
+	onSpin       func() // called when sameReadings reaches maxSameReadings
 }
 
 const trust = 2700 * time.Millisecond
+
+// A working guard stays far below these limits in every test.
+const (
+	maxLifetime     = 10 * time.Minute
+	maxSameReadings = 1000
+)
 
 type setup struct {
 	Grant
@@ -43,7 +54,8 @@ type setup struct {
 
 func newRig(t *testing.T, parent context.Context, change ...func(*setup)) *rig {
 	t.Helper()
-	r := &rig{start: time.Now()}
+	spinning := make(chan struct{})
+	r := &rig{start: time.Now(), onSpin: sync.OnceFunc(func() { close(spinning) })}
 	s := setup{read: r.now, Grant: Grant{Name: "job", TTL: 3 * time.Second, Release: func(context.Context) error {
 		r.causeAtRelease = context.Cause(r.g.Context())
 		r.note("release")
@@ -61,7 +73,31 @@ func newRig(t *testing.T, parent context.Context, change ...func(*setup)) *rig {
 		}
 	})
 	t.Cleanup(func() { _ = r.g.Unlock() })
+
+	cancel := r.end // a test may replace that field
+	var watchdog sync.WaitGroup
+	watchdog.Go(func() { r.watch(t, spinning, cancel) })
+	t.Cleanup(watchdog.Wait)
 	return r
+}
+
+// watch fails the test and ends the guard if its timer is broken. The test would otherwise hang, because synctest finds
+// no deadlock while any timer keeps firing.
+func (r *rig) watch(t *testing.T, spinning <-chan struct{}, cancel context.CancelCauseFunc) {
+	select {
+	case <-t.Context().Done():
+		return
+	case <-spinning:
+		t.Error("the guard's timer fires again and again, although no time passes")
+		_ = flag.Set("test.failfast", "true") // later tests would hang, because some of their guards have no rig
+	case <-time.After(maxLifetime):
+		if r.g.Context().Err() != nil {
+			return
+		}
+		t.Errorf("the guard's context is still live after %v", maxLifetime)
+	}
+	cancel(nil)
+	_ = r.g.Unlock()
 }
 
 func (r *rig) renew(sent clock.Instant) { r.Report(clock.Stamp(nil, sent), nil) }
@@ -74,6 +110,14 @@ func (r *rig) now() clock.Instant {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Duration(time.Now().UnixNano())
+	if now != r.lastReading {
+		r.lastReading = now
+		r.sameReadings = 0
+	}
+	r.sameReadings++
+	if r.sameReadings == maxSameReadings {
+		r.onSpin()
+	}
 	return clock.Instant{Mono: now, Suspended: r.suspended, Wall: now + r.suspended + r.step}
 }
 

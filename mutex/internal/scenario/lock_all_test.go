@@ -73,11 +73,12 @@ func TestLockAll(t *testing.T) {
 		for _, wait := range []time.Duration{0, time.Second} {
 			began := time.Now()
 			_, err := c.LockAll(limited, slotNames("job", 10), WithWait(wait))
-			require.Equal(t, threeTrust, time.Since(began))
+			took := time.Since(began)
+			time.Sleep(time.Second) // lets the last Acquire return
+			require.Equal(t, threeTrust, took)
 			require.ErrorIs(t, err, ErrUnavailable)
 			require.ErrorContains(t, err, errDown.Error())
 			require.NotErrorIs(t, err, ErrLost)
-			time.Sleep(time.Second)
 			require.Empty(t, r.rowNames())
 		}
 	})
