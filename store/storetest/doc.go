@@ -8,11 +8,13 @@
 //				t.Cleanup(func() { st.Close() })
 //				return st
 //			},
+//			NoInspector: true,
 //		})
 //	}
 //
-// That is enough for a store with a real clock. The other fields of [Harness] enable more checks, for example with a
-// second client for the same data, a clock that can be stepped, a locked row or a replica.
+// That is enough for a store with a real clock and only the three methods of [store.Store]. Omit NoInspector if the
+// store is also a [store.Inspector]. The other fields of [Harness] enable more checks, for example with a second client
+// for the same data, a clock that can be stepped, a locked row or a replica.
 //
 // The stores of this module also take calls through a private path, which uncontended locks use. For these stores, the
 // cases about single acquisitions and releases run a second time through that path.

@@ -11,7 +11,8 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// Harness says how to open the store under test, and what it supports. Only Open is required.
+// Harness says how to open the store under test, and what it supports. Open is required, and so is NoInspector if the
+// store is not a [store.Inspector].
 type Harness struct {
 	// Open returns an empty store, and closes it in t.Cleanup. The suite calls it for each run of a test case.
 	Open func(t *testing.T) store.Store
