@@ -20,6 +20,8 @@ func TestContextEndsFirst(t *testing.T) {
 		t.Helper()
 		r = newRig(t, t.Context())
 		end, gate := r.end, make(chan struct{})
+		resume = sync.OnceFunc(func() { close(gate) })
+		t.Cleanup(resume)
 		var second atomic.Bool
 		r.end = func(cause error) {
 			if !second.Swap(true) {
@@ -32,7 +34,9 @@ func TestContextEndsFirst(t *testing.T) {
 		blocked := second.Swap(true) // no later call may block, or a failed test would hang
 		require.True(t, blocked, "the loss is about to end the context")
 		require.NoError(t, r.g.Context().Err(), "the context has not ended yet")
-		return r, func() { close(gate) }
+		require.True(t, r.notifying.TryLock(), "the cancellation does not wait for OnChange")
+		r.notifying.Unlock()
+		return r, resume
 	}
 
 	bubble(t, "nothing is released before the context has ended", func(t *testing.T) {
