@@ -45,6 +45,7 @@ func Example() {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(10 * time.Second): // the rest of the work
+			fmt.Println("the work has finished")
 			return nil
 		}
 	})
