@@ -173,3 +173,25 @@ func TestLossKeepsTheStoresOwnError(t *testing.T) {
 		})
 	}
 }
+
+func TestRefusalIsForgottenIfOnlyTheGuardsWindowIsLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		claim := store.Claim{Name: "job", Owner: "me", TTL: 30 * time.Second}
+		st := scriptedStore{memory.New(), inTurn(refuse(errFull), succeed, timeOut)}
+		sent := guard.Now()
+		_, err := st.Acquire(t.Context(), claim)
+		require.NoError(t, err)
+		g, control := guard.New(t.Context(), guard.Grant{Sent: sent, TTL: claim.TTL, Margin: time.Second})
+		defer g.Unlock()
+
+		time.Sleep(28 * time.Second) // With its default margin, the renewer's own window ends after 27 s.
+		renewer := heartbeat.New(st)
+		renewer.Add(heartbeat.Entry{Claim: claim, Sent: sent, Remaining: control.Remaining}, control.Report)
+		time.Sleep(10 * claim.TTL)
+		require.NoError(t, renewer.Close(t.Context()))
+
+		assert.Equal(t, 1, control.State().Renewals)
+		assert.Regexp(t, onlyTimeout, g.Err())
+		assert.NotContains(t, g.Err().Error(), "full")
+	})
+}
