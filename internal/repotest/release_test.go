@@ -22,19 +22,15 @@ var (
 	pseudoVersion  = regexp.MustCompile(`(\d{8})\d{6}-(\w{12})$`)
 )
 
-// laterOnTheSameDay maps the commit of a release to a commit of the same day that contains it. A shallow clone has no
-// history to ask, so check a new entry with git merge-base --is-ancestor.
-var laterOnTheSameDay = map[string]string{"eb2af154": "1681c475009a"}
-
 // isIn reports whether a module version certainly contains the release. Another commit of the release's day may be older
-// or newer, so it counts only if laterOnTheSameDay lists it.
+// or newer, and a shallow clone has no history to ask.
 func (r release) isIn(version string) bool {
 	parts := pseudoVersion.FindStringSubmatch(version)
 	if parts == nil {
 		return version == "v"+r.version
 	}
 	day, commit := parts[1], parts[2]
-	later := day > strings.ReplaceAll(r.date, "-", "") || commit == laterOnTheSameDay[r.commit]
+	later := day > strings.ReplaceAll(r.date, "-", "")
 	return later || strings.HasPrefix(commit, r.commit)
 }
 
@@ -48,7 +44,9 @@ func TestOtelleaseholdRequiresTheLastRelease(t *testing.T) {
 
 	required := requirement.FindStringSubmatch(read(t, "otelleasehold/go.mod"))
 	require.NotNil(t, required)
-	assert.True(t, last.isIn(required[1]), "%s may be older than %s: run tools/release/pin %s", required[1], last.version, last.commit)
+	assert.True(t, last.isIn(required[1]),
+		"%s may be older than %s, and on the day of a release, only the release's own commit counts: run tools/release/pin %s",
+		required[1], last.version, last.commit)
 }
 
 func TestVersionsThatContainARelease(t *testing.T) {
