@@ -69,6 +69,10 @@ var statementMeanings = []errorRow{
 		Remedy: "if this goes on, {table} has an invalid index or a unique index of its own: leasehold doctor names it",
 	}},
 
+	// Only a fence reports these, because the store retries its own statements without preparing them.
+	{notPrepared, "", servererr.Meaning{Remedy: mixedUpStatements}},
+	{preparedTwice, "", servererr.Wrong(mixedUpStatements)},
+
 	// These can be an outage or a configuration error.
 	{readOnly, "", notPrimary},
 	{"53100", "", servererr.TransientOr("the server may free some space soon",
@@ -103,6 +107,10 @@ var unknownOutcome = errorRow{codes: "08 40003"}
 var brokenSession = errorRow{codes: "25 58"}
 
 const maintenance = "the database may be under maintenance"
+
+const mixedUpStatements = "a pooler may have mixed up the application's prepared statements: " +
+	"add default_query_exec_mode=exec to the connection string of the application's pool, " +
+	"or set max_prepared_statements in PgBouncer 1.21 or later"
 
 var (
 	contention   = servererr.Meaning{Kind: servererr.Contention}

@@ -20,7 +20,7 @@ const BouncerSessions = 4
 
 // Bouncer starts a PgBouncer in transaction mode in front of the server, and returns its connection string. It ends
 // with the test. If PgBouncer is not installed or cannot start, the test is skipped. more has further lines for its
-// configuration.
+// configuration. In every version, it passes prepared statements on without tracking them.
 func (s *Server) Bouncer(t testing.TB, more ...string) string {
 	t.Helper()
 	return s.BouncerInMode(t, "transaction", more...)
@@ -35,6 +35,9 @@ func (s *Server) BouncerInMode(t testing.TB, mode string, more ...string) string
 	}
 	if err != nil {
 		skip(t, fmt.Errorf("no PgBouncer is installed (apt-get install pgbouncer): %w", err))
+	}
+	if tracksStatements(t, program) {
+		more = append([]string{"max_prepared_statements = 0"}, more...)
 	}
 	port, err := proxy.FreePort()
 	require.NoError(t, err)
@@ -85,4 +88,18 @@ default_pool_size = %d
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
+}
+
+// tracksStatements reports whether a PgBouncer has the setting max_prepared_statements, which came with version 1.21.
+func tracksStatements(t testing.TB, program string) bool {
+	t.Helper()
+	var major, minor int
+	version, err := exec.CommandContext(t.Context(), program, "--version").Output()
+	if err == nil {
+		_, err = fmt.Sscanf(string(version), "PgBouncer %d.%d", &major, &minor)
+	}
+	if err != nil {
+		skip(t, fmt.Errorf("the installed PgBouncer cannot start: %w", err))
+	}
+	return major > 1 || minor >= 21
 }
