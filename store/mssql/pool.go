@@ -3,6 +3,7 @@ package mssql
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -144,11 +145,15 @@ func (p *pool) seek(
 
 var collationName = regexp.MustCompile(`^\w+$`)
 
+// errNoCollation is the cause of the error of [checkCollation].
+var errNoCollation = errors.New("the catalog does not show the collation of the names")
+
 // checkCollation makes sure that a name that is about to be spliced into SQL is a plain collation name. The name is
-// empty if the table is missing.
+// empty if the table is missing or hidden.
 func checkCollation(t table, name string) error {
 	if !collationName.MatchString(name) {
-		return &store.MisconfiguredError{Remedy: strings.ReplaceAll(noTable, "{table}", t.String())}
+		remedy := strings.ReplaceAll(noTable, "{table}", t.String()) + unhide
+		return &store.MisconfiguredError{Remedy: remedy, Err: errNoCollation}
 	}
 	return nil
 }

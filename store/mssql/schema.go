@@ -20,8 +20,9 @@ import (
 // schemaSQL creates whatever is missing, and changes nothing else. The application lock makes it safe for many sessions
 // to run the script at once, and is released when the transaction ends.
 //
-// The settings share the first line, because users keep this script in their migrations, where it should not change.
-var schemaSQL = strings.ReplaceAll(settingsSQL, "\n", " ") + `SET LOCK_TIMEOUT 10000;
+// In a migration, a setting stays on for the later migrations of the same connection. So the script has only those of
+// [settingsSQL] without which it could fail or leave its transaction open, and [createSettingsSQL] has the rest.
+const schemaSQL = `SET XACT_ABORT ON; SET IMPLICIT_TRANSACTIONS OFF; SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
 BEGIN TRANSACTION;
 DECLARE @locked INT;
 EXEC @locked = sp_getapplock @Resource = N'leasehold schema', @LockMode = N'Exclusive', @LockOwner = N'Transaction', @LockTimeout = 10000;
@@ -44,11 +45,15 @@ END
 COMMIT TRANSACTION;
 `
 
+// createSettingsSQL precedes [schemaSQL] in EnsureSchema, where the settings end with the call.
+const createSettingsSQL = "SET NOCOUNT ON; SET LOCK_TIMEOUT 10000;\n"
+
 // busyCreating is the number of the error that schemaSQL throws.
 const busyCreating = 50917
 
 // Schema returns the script that creates the table and, if necessary, its schema. The script does not change existing
-// objects, so it can be run repeatedly and concurrently. Errors match [store.ErrInvalid].
+// objects, so it can be run repeatedly and concurrently. It leaves its session with XACT_ABORT ON, IMPLICIT_TRANSACTIONS
+// OFF and the isolation level READ COMMITTED. Errors match [store.ErrInvalid].
 func Schema(cfg Config) (string, error) {
 	t, err := cfg.table()
 	if err != nil {
@@ -168,8 +173,14 @@ func (s *Store) Grant(ctx context.Context, principal string) error {
 	return err
 }
 
+// create implements [server.Primary.Create]. The script takes a hidden table for a missing one. Which error follows
+// depends on the login's permissions, so every configuration error names that cause too.
 func (s *Store) create(ctx context.Context) error {
-	return s.run(ctx, "create the table", s.table.script())
+	err := s.run(ctx, "create the table", createSettingsSQL+s.table.script())
+	if wrong, ok := errors.AsType[*store.MisconfiguredError](err); ok {
+		return &store.MisconfiguredError{Remedy: wrong.Remedy + unhide, Err: wrong.Err}
+	}
+	return err
 }
 
 // run executes a script outside any transaction. The script does not check that itself, because users run it in the

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
+	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
@@ -66,6 +67,32 @@ func TestEnsureSchema(t *testing.T) {
 		assert.NoError(t, open(t, other).EnsureSchema(t.Context()))
 	})
 
+	bubble(t, "it gives up if another session is changing the catalog", func(t *testing.T) {
+		sim := server(t)
+		script := sim.Wire.Inject(tds.Fault{Match: tds.Match{SQL: "sp_getapplock"}, Place: tds.AtRequest, Effect: tds.Silence()})
+		st := open(t, sim)
+		ensured := make(chan error, 1)
+		go func() { ensured <- st.EnsureSchema(t.Context()) }()
+		require.NoError(t, script.Reached(t.Context(), 1))
+
+		migration, err := database(t, sim).Begin()
+		require.NoError(t, err)
+		defer migration.Rollback()
+		_, err = migration.Exec("CREATE TABLE invoices (id INT NOT NULL PRIMARY KEY)")
+		require.NoError(t, err)
+		began := time.Now()
+		script.Off()
+
+		err = <-ensured
+		require.ErrorIs(t, err, store.ErrUnavailable)
+		assert.ErrorContains(t, err, "Lock request time out")
+		assert.NotContains(t, err.Error(), "VIEW DEFINITION")
+		assert.Equal(t, 10*time.Second, time.Since(began))
+
+		require.NoError(t, migration.Commit())
+		assert.NoError(t, st.EnsureSchema(t.Context()))
+	})
+
 	bubble(t, "all differences are in one error, and nothing is changed", func(t *testing.T) {
 		sim := server(t)
 		db := database(t, sim)
@@ -83,6 +110,59 @@ func TestEnsureSchema(t *testing.T) {
 		assert.NotContains(t, err.Error(), "Note")
 		assert.Equal(t, before, catalog(t, sim))
 	})
+}
+
+// Migration tools run all migrations on one connection and without parameters, so a SET lasts for the later ones.
+func TestScriptLeavesLaterMigrationsAlone(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]struct {
+		own      string // the settings of the tool's connection
+		counted  int64
+		timedOut bool
+	}{
+		"the server's defaults": {own: "SELECT 1", counted: 1},
+		"the user's settings":   {own: "SET NOCOUNT ON; SET LOCK_TIMEOUT 30000", timedOut: true},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			db := database(t, server(t))
+			exec(t, db, "CREATE TABLE invoices (id INT NOT NULL PRIMARY KEY, paid INT NOT NULL)")
+			exec(t, db, "INSERT INTO invoices (id, paid) VALUES (1, 0)")
+			tool, err := db.Conn(t.Context())
+			require.NoError(t, err)
+			defer tool.Close()
+
+			script, err := mssql.Schema(mssql.Config{})
+			require.NoError(t, err)
+			for _, migration := range []string{want.own, script} {
+				_, err = tool.ExecContext(t.Context(), migration)
+				require.NoError(t, err)
+			}
+
+			const later = "UPDATE invoices SET paid = 1 WHERE id = 1"
+			result, err := tool.ExecContext(t.Context(), later)
+			require.NoError(t, err)
+			counted, err := result.RowsAffected()
+			require.NoError(t, err)
+			assert.Equal(t, want.counted, counted)
+
+			application, err := db.Begin()
+			require.NoError(t, err)
+			defer application.Rollback()
+			_, err = application.Exec(later)
+			require.NoError(t, err)
+			commit := time.AfterFunc(time.Minute, func() { assert.NoError(t, application.Commit()) })
+			defer commit.Stop()
+
+			began := time.Now()
+			_, err = tool.ExecContext(t.Context(), later)
+			if want.timedOut {
+				assert.ErrorContains(t, err, "Lock request time out")
+				assert.Equal(t, 30*time.Second, time.Since(began))
+			} else {
+				assert.NoError(t, err)
+			}
+		})
+	}
 }
 
 // catalog returns the catalog's rows about the table.

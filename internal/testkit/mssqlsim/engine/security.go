@@ -18,13 +18,22 @@ type principals struct {
 type principal struct {
 	name, password string
 	owner          bool
+	blind          bool // it is denied VIEW DEFINITION
 }
 
 // AddOwner adds a login with all permissions in the database.
-func (p *principals) AddOwner(name, password string) { p.add(principal{name, password, true}) }
+func (p *principals) AddOwner(name, password string) {
+	p.add(principal{name: name, password: password, owner: true})
+}
 
 // AddUser adds a login that has only the permissions that it is granted.
-func (p *principals) AddUser(name, password string) { p.add(principal{name, password, false}) }
+func (p *principals) AddUser(name, password string) { p.add(principal{name: name, password: password}) }
+
+// AddBlindUser is like AddUser, for a login that is denied VIEW DEFINITION. The catalog shows it no table, but it can use
+// the permissions that it is granted.
+func (p *principals) AddBlindUser(name, password string) {
+	p.add(principal{name: name, password: password, blind: true})
+}
 
 func (p *principals) add(one principal) {
 	p.mu.Lock()
@@ -64,10 +73,13 @@ func (who principal) may(catalog *rows.Catalog, permission, on string) bool {
 	})
 }
 
-// sees reports whether the catalog shows a table to the principal: only if it has some permission on it.
+// sees reports whether the catalog shows a table to the principal: only if it has some permission on it, and is not blind.
 func (who principal) sees(catalog *rows.Catalog, t *rows.Table) bool {
 	if who.owner {
 		return true
+	}
+	if who.blind {
+		return false
 	}
 	permissions := []string{"SELECT", "INSERT", "UPDATE", "DELETE", "ALTER", "REFERENCES", "VIEW DEFINITION"}
 	return slices.ContainsFunc(permissions, func(p string) bool { return who.may(catalog, p, t.FullName()) })
