@@ -43,6 +43,7 @@ func TestCollationNames(t *testing.T) {
 		err := checkCollation(names, bad)
 		if assert.ErrorIs(t, err, store.ErrMisconfigured, "%q", bad) {
 			assert.ErrorContains(t, err, "EnsureSchema")
+			assert.Contains(t, store.FailedCheck("replica", err).Found, "the table is missing")
 		}
 	}
 }

@@ -145,8 +145,8 @@ func (p *pool) seek(
 
 var collationName = regexp.MustCompile(`^\w+$`)
 
-// errNoCollation is the cause of the error of [checkCollation].
-var errNoCollation = errors.New("the catalog does not show the collation of the names")
+// errNoCollation is the cause of the error of [checkCollation]. A diagnosis shows its text as the finding.
+var errNoCollation = errors.New("the table is missing or hidden, so its collation cannot be read")
 
 // checkCollation makes sure that a name that is about to be spliced into SQL is a plain collation name. The name is
 // empty if the table is missing or hidden.

@@ -21,7 +21,7 @@ import (
 // to run the script at once, and is released when the transaction ends.
 //
 // In a migration, a setting stays on for the later migrations of the same connection. So the script has only those of
-// [settingsSQL] without which it could fail or leave its transaction open, and [createSettingsSQL] has the rest.
+// [settingsSQL] without which it could fail or leave its transaction open.
 const schemaSQL = `SET XACT_ABORT ON; SET IMPLICIT_TRANSACTIONS OFF; SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
 BEGIN TRANSACTION;
 DECLARE @locked INT;
