@@ -121,7 +121,7 @@ func TestScriptLeavesLaterMigrationsAlone(t *testing.T) {
 		timedOut bool
 	}{
 		"the server's defaults": {own: "SELECT 1", counted: 1},
-		"the user's settings":   {own: "SET NOCOUNT ON; SET LOCK_TIMEOUT 30000", timedOut: true},
+		"the user's settings":   {own: "SET NOCOUNT ON; SET LOCK_TIMEOUT 15000", timedOut: true},
 	} {
 		bubble(t, name, func(t *testing.T) {
 			db := database(t, server(t))
@@ -150,17 +150,18 @@ func TestScriptLeavesLaterMigrationsAlone(t *testing.T) {
 			defer application.Rollback()
 			_, err = application.Exec(later)
 			require.NoError(t, err)
-			commit := time.AfterFunc(time.Minute, func() { assert.NoError(t, application.Commit()) })
-			defer commit.Stop()
+			committed := make(chan error, 1)
+			time.AfterFunc(20*time.Second, func() { committed <- application.Commit() })
 
 			began := time.Now()
 			_, err = tool.ExecContext(t.Context(), later)
 			if want.timedOut {
 				assert.ErrorContains(t, err, "Lock request time out")
-				assert.Equal(t, 30*time.Second, time.Since(began))
+				assert.Equal(t, 15*time.Second, time.Since(began))
 			} else {
 				assert.NoError(t, err)
 			}
+			assert.NoError(t, <-committed)
 		})
 	}
 }

@@ -23,11 +23,11 @@ const resetAlways = "server_reset_query_always = 1"
 
 func TestDiagnosePassesBehindAPoolerEveryTime(t *testing.T) {
 	t.Parallel()
+	server := pgtest.Start(t)
 	const sessions = 2
 	for name, setting := range map[string]string{"sessions are kept": "", "sessions are reset": resetAlways} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			server := pgtest.Start(t)
 			cfg := newTable(t, server.DSN())
 			ready(t, server.DSN(), cfg)
 			dsn := server.Bouncer(t, fmt.Sprint("default_pool_size = ", sessions), setting)

@@ -41,7 +41,7 @@ func (s *Server) BouncerInMode(t testing.TB, mode string, more ...string) string
 	}
 	port, err := proxy.FreePort()
 	require.NoError(t, err)
-	config := s.data + ".bouncer"
+	config := fmt.Sprint(s.data, ".bouncer", port) // a server can have several
 	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, `[databases]
 postgres = host=127.0.0.1 port=%d user=postgres
 [pgbouncer]
