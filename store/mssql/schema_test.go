@@ -116,7 +116,7 @@ func TestEnsureSchema(t *testing.T) {
 func TestScriptLeavesLaterMigrationsAlone(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]struct {
-		own      string // the settings of the tool's connection
+		own      string // a statement with the user's own settings
 		counted  int64
 		timedOut bool
 	}{

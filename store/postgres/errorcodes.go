@@ -109,8 +109,8 @@ var brokenSession = errorRow{codes: "25 58"}
 const maintenance = "the database may be under maintenance"
 
 const mixedUpStatements = "a pooler may have mixed up the application's prepared statements: " +
-	"add default_query_exec_mode=exec to the connection string of the application's pool, " +
-	"or set max_prepared_statements in PgBouncer 1.21 or later"
+	"set max_prepared_statements in PgBouncer 1.21 or later, " +
+	"or add default_query_exec_mode=exec to the application's connection string and pass JSON as strings"
 
 var (
 	contention   = servererr.Meaning{Kind: servererr.Contention}

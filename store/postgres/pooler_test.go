@@ -93,6 +93,7 @@ func TestFenceNamesTheRemedyForMixedUpStatements(t *testing.T) {
 			require.ErrorAs(t, err, &reported)
 			assert.Equal(t, code, reported.Code)
 			assert.ErrorContains(t, err, "default_query_exec_mode=exec")
+			assert.ErrorContains(t, err, "pass JSON as strings", "in that mode, pgx sends an empty slice as {}")
 			assert.NotRegexp(t, "table|rows", err.Error())
 
 			for range 2 {
