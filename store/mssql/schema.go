@@ -53,7 +53,8 @@ const busyCreating = 50917
 
 // Schema returns the script that creates the table and, if necessary, its schema. The script does not change existing
 // objects, so it can be run repeatedly and concurrently. It leaves its session with XACT_ABORT ON, IMPLICIT_TRANSACTIONS
-// OFF and the isolation level READ COMMITTED. Errors match [store.ErrInvalid].
+// OFF and the isolation level READ COMMITTED. A JDBC driver needs IMPLICIT_TRANSACTIONS to roll later migrations back,
+// so with a tool such as Liquibase, call [Store.EnsureSchema] instead. Errors match [store.ErrInvalid].
 func Schema(cfg Config) (string, error) {
 	t, err := cfg.table()
 	if err != nil {
@@ -342,6 +343,10 @@ func (s *Store) readSettings(ctx context.Context) (set settings, err error) {
 // lacksOpenJSON reports whether the database lacks OPENJSON. Babelfish always has it.
 func (set settings) lacksOpenJSON() bool { return set.level < 130 && !set.babelfish }
 
+// testNewLevel belongs in every message that asks for a higher compatibility level.
+const testNewLevel = "test your application at that level first, " +
+	"because the level changes query plans and how datetime values compare"
+
 // delaysDurability reports whether the database acknowledges commits before they are on disk.
 func (set settings) delaysDurability() bool {
 	return strings.EqualFold(set.durability.String, "FORCED")
@@ -355,7 +360,7 @@ func (s *Store) unsafeSettings(ctx context.Context) (wrong []string, err error) 
 	}
 	if set.lacksOpenJSON() {
 		wrong = append(wrong,
-			fmt.Sprintf("the compatibility level of the database is %d, and OPENJSON needs 130", set.level))
+			fmt.Sprintf("the compatibility level of the database is %d, and OPENJSON needs 130 (%s)", set.level, testNewLevel))
 	}
 	if set.delaysDurability() {
 		wrong = append(wrong,

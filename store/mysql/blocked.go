@@ -114,7 +114,8 @@ const (
 	kill      = "KILL {id}"
 
 	// dumpAdvice is the remedy for a dump, which is the most common cause of a lock on the whole table.
-	dumpAdvice = "give a dump the option --single-transaction, or keep the locks in a database of their own"
+	dumpAdvice = "give a dump the option --single-transaction if all its tables are InnoDB, " +
+		"or keep the locks in a database of their own"
 )
 
 // CheckBlocked returns an error of class [store.ErrUnavailable] if another session prevents the lock from being

@@ -27,7 +27,7 @@ type Config struct {
 	// it is not empty, a grant or a renewal counts only when all of these nodes show it. Each node except the primary
 	// must have read_only set. See [Store.Confirm].
 	//
-	// A node inherits nothing from the primary's connection string, so repeat the user, the database and ssl-mode.
+	// A node inherits nothing from the primary's connection string, so repeat the user, the database and the TLS settings.
 	Replicas []string
 
 	// Password returns the password or token for connection strings that contain none, including those in Replicas. It

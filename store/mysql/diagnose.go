@@ -97,7 +97,8 @@ func (s *Store) pairs(ctx context.Context, op, text string) (variables, error) {
 
 func (s *Store) diagnoseEncryption(ctx context.Context) []store.Finding {
 	const check = "encryption"
-	const remedy = "put ssl-mode=VERIFY_IDENTITY into the connection string, unless the network is trusted"
+	const remedy = "unless the network is trusted, give the server a certificate that its clients trust, " +
+		"and put tls=true into the connection string"
 
 	var own *connection
 	var name, cipher string

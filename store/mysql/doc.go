@@ -15,8 +15,11 @@
 // # Connection strings
 //
 // The scheme is mysql or mariadb, with or without the prefix "jdbc:". The DSN format of go-sql-driver/mysql works too,
-// including networks and TLS configurations that the application has registered. The Store understands these
-// parameters:
+// including networks and TLS configurations that the application has registered. With tls=true, both the Store and the
+// driver verify the server's certificate and its host name, so the system must trust the certificate's authority.
+//
+// The following parameters and a list of hosts are only for the Store. Keep them out of the DSN that the application
+// passes to sql.Open, because the driver cannot connect with them.
 //
 //	ssl-mode            DISABLED, PREFERRED (the default), REQUIRED, VERIFY_CA or VERIFY_IDENTITY
 //	ssl-ca              a file with the certificate authorities; it implies VERIFY_CA
@@ -38,7 +41,8 @@
 //
 // A node that is configured for Galera or Group Replication can be started outside its cluster, and would then grant
 // locks of its own. With several hosts, the Store refuses such a node. With one host, a new Store accepts it, because
-// the node may have been retired on purpose. Set require-cluster to true or false to decide for yourself.
+// the node may have been retired on purpose. To decide for yourself, set require-cluster to true or false in the Store's
+// connection string.
 //
 // On Galera and in a multi-primary group, processes may use different nodes, so holding a lock does not make the
 // application's own reads fresh. DoTx takes care of that. Other work needs wsrep_sync_wait=1 or

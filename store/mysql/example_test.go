@@ -13,7 +13,7 @@ import (
 // The connection string lists all nodes of a cluster, so the store follows a failover.
 func ExampleOpen() {
 	ctx := context.Background()
-	st, err := mysql.Open("mysql://app@a,b,c/shop?ssl-mode=VERIFY_IDENTITY", mysql.Config{PasswordFile: "/run/secrets/db"})
+	st, err := mysql.Open("mysql://app@a,b,c/shop?tls=true", mysql.Config{PasswordFile: "/run/secrets/db"})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -31,13 +31,13 @@ func ExampleOpen() {
 }
 
 // With asynchronous or semisynchronous replication, list every node that can become primary. The nodes inherit nothing from
-// the first connection string, so each repeats ssl-mode.
+// the first connection string, so each repeats tls.
 func ExampleOpen_replicas() {
-	st, err := mysql.Open("mysql://app@a,b/shop?ssl-mode=VERIFY_IDENTITY", mysql.Config{
+	st, err := mysql.Open("mysql://app@a,b/shop?tls=true", mysql.Config{
 		PasswordFile: "/run/secrets/db",
 		Replicas: []string{
-			"mysql://app@a/shop?ssl-mode=VERIFY_IDENTITY",
-			"mysql://app@b/shop?ssl-mode=VERIFY_IDENTITY",
+			"mysql://app@a/shop?tls=true",
+			"mysql://app@b/shop?tls=true",
 		},
 	})
 	if err != nil {

@@ -165,8 +165,9 @@ func TestServerThatIsNotSafeIsRefusedAtTheLogin(t *testing.T) {
 	require.ErrorContains(t, err, want)
 }
 
-func TestEncryptionIsAsTheAddressSays(t *testing.T) {
-	t.Parallel()
+// startWithTLS starts a server that has a certificate. It returns the file of that certificate, and a pool that trusts it.
+func startWithTLS(t *testing.T) (h *home, cert string, roots *x509.CertPool) {
+	t.Helper()
 	web := httptest.NewTLSServer(nil) // for its certificate, which is valid for 127.0.0.1
 	web.Close()
 	key, err := x509.MarshalPKCS8PrivateKey(web.TLS.Certificates[0].PrivateKey)
@@ -177,11 +178,17 @@ func TestEncryptionIsAsTheAddressSays(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
 		return path
 	}
-	cert := write("cert.pem", "CERTIFICATE", web.Certificate().Raw)
-	h := homeOn(t, mysqltest.Start(t, "--ssl-cert="+cert, "--ssl-key="+write("key.pem", "PRIVATE KEY", key)))
+	cert = write("cert.pem", "CERTIFICATE", web.Certificate().Raw)
+	h = homeOn(t, mysqltest.Start(t, "--ssl-cert="+cert, "--ssl-key="+write("key.pem", "PRIVATE KEY", key)))
 
-	roots := x509.NewCertPool()
+	roots = x509.NewCertPool()
 	roots.AddCert(web.Certificate())
+	return h, cert, roots
+}
+
+func TestEncryptionIsAsTheAddressSays(t *testing.T) {
+	t.Parallel()
+	h, cert, roots := startWithTLS(t)
 	require.NoError(t, driver.RegisterTLSConfig("Own", &tls.Config{RootCAs: roots}))
 	driver.RegisterDialContext("tunnel", func(ctx context.Context, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", h.server.Address())

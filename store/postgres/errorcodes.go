@@ -108,9 +108,15 @@ var brokenSession = errorRow{codes: "25 58"}
 
 const maintenance = "the database may be under maintenance"
 
+// allNodes is the connection string for a cluster. The store does not need the parameter, but without it, an application
+// that shares the string connects to the first node, even if that is a standby.
+const allNodes = "postgres://USER@A,B,C/DATABASE?target_session_attrs=read-write"
+
+// mixedUpStatements advises a mode in which pgx still asks the server for the types of parameters. The modes exec and
+// simple_protocol guess them, which changes what the application stores, such as the date of a local midnight.
 const mixedUpStatements = "a pooler may have mixed up the application's prepared statements: " +
 	"set max_prepared_statements in PgBouncer 1.21 or later, " +
-	"or add default_query_exec_mode=exec to the application's connection string and pass JSON as strings"
+	"or, with pgx, add default_query_exec_mode=cache_describe to the application's connection string"
 
 var (
 	contention   = servererr.Meaning{Kind: servererr.Contention}
@@ -125,9 +131,9 @@ var (
 		"the server was reached, but the encrypted connection failed: "+
 			"check its certificate (sslrootcert, sslmode=verify-full), and whether the server has TLS at all (sslmode)")
 	notPrimary = servererr.TransientOr("the database may be failing over",
-		"the server refuses changes: for a standby, name all nodes, postgres://USER@A,B,C/DATABASE; "+
+		"the server refuses changes: for a standby, name all nodes, "+allNodes+"; "+
 			"for a primary, check default_transaction_read_only; "+
-			"a program that only reads may add target_session_attrs=prefer-standby")
+			"a program that only reads may set target_session_attrs=prefer-standby instead")
 	openTransaction = servererr.Wrong("the pool's connections arrive with an open transaction, " +
 		"in which a lock would never be committed: end it in the hook that begins it, such as AfterConnect or PrepareConn, " +
 		"or give the store its own connections with Open")

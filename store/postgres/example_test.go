@@ -13,7 +13,9 @@ import (
 )
 
 func ExampleOpen() {
-	st, err := postgres.Open("postgres://app@a,b,c/name?sslmode=verify-full", postgres.Config{
+	// An application that shares this string needs target_session_attrs to find the primary.
+	const dsn = "postgres://app@a,b,c/name?sslmode=verify-full&target_session_attrs=read-write"
+	st, err := postgres.Open(dsn, postgres.Config{
 		// Every node that can become primary. Without them, a failover that loses commits can lose locks.
 		// They inherit nothing from the string above, so each repeats sslmode.
 		Replicas: []string{

@@ -120,7 +120,7 @@ func TestDoTxLimitsTheTimeUntilItsCommit(t *testing.T) {
 		pace.Long(t)
 		server := pgtest.Start(t)
 		bouncer := server.Bouncer(t)
-		for _, mode := range []string{"exec", "simple_protocol"} {
+		for _, mode := range []string{"cache_describe", "exec", "simple_protocol"} {
 			testIdleLimit(t, server.DSN(), with(bouncer, "default_query_exec_mode", mode))
 		}
 	})

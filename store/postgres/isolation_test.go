@@ -24,7 +24,7 @@ func TestFenceThroughPgBouncer(t *testing.T) {
 	server := pgtest.Start(t)
 	dsn, cfg := server.Bouncer(t), newTable(t, server.DSN())
 	st := ready(t, dsn, cfg)
-	for _, mode := range []string{"exec", "simple_protocol"} {
+	for _, mode := range []string{"cache_describe", "exec", "simple_protocol"} {
 		t.Run(mode, func(t *testing.T) {
 			db, err := sql.Open("pgx", with(dsn, "default_query_exec_mode", mode))
 			require.NoError(t, err)

@@ -92,12 +92,10 @@ func TestFenceNamesTheRemedyForMixedUpStatements(t *testing.T) {
 			var reported *pgconn.PgError
 			require.ErrorAs(t, err, &reported)
 			assert.Equal(t, code, reported.Code)
-			assert.ErrorContains(t, err, "default_query_exec_mode=exec")
-			assert.ErrorContains(t, err, "pass JSON as strings", "in that mode, pgx sends an empty slice as {}")
 			assert.NotRegexp(t, "table|rows", err.Error())
 
 			for range 2 {
-				transact := connect(t, with(dsn, "default_query_exec_mode", "exec"))
+				transact := connect(t, dsn+"&"+advised(t, execMode, err.Error())[0])
 				require.NoError(t, transact())
 				require.NoError(t, transact())
 			}

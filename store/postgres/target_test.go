@@ -45,7 +45,7 @@ func TestConnectionStringThatAsksForAStandby(t *testing.T) {
 	for value, hosts := range map[string]string{"standby": both, "read-only": both, "prefer-standby": standby.Address()} {
 		err := acquire(asking(value, hosts))
 		require.ErrorContains(t, err, "target_session_attrs="+value+" asks for such a server")
-		require.NotContains(t, err.Error(), "may add")
+		require.NotContains(t, err.Error(), "may set")
 	}
 
 	// A program that only reads needs no primary.

@@ -144,7 +144,8 @@ func findConflict(host examined, all []examined) store.Finding {
 			return store.Finding{
 				Found: "its synchronous_standby_names is empty, so after a promotion it would commit without a standby",
 				Remedy: "set synchronous_standby_names on every node, " +
-					"unless a manager such as Patroni sets it at the promotion",
+					"unless a manager such as Patroni sets it at the promotion; " +
+					"with only two nodes, all commits then wait while either is down, even after a promotion",
 			}
 		}
 	case hosts.Primary:
@@ -178,7 +179,7 @@ func findConflict(host examined, all []examined) store.Finding {
 
 // OutsiderRemedy says what to do about a writable node that is configured for a cluster but runs outside it.
 const OutsiderRemedy = "let the node rejoin its cluster; if it has left for good, remove its cluster settings, " +
-	"or add require-cluster=false to the connection string"
+	"or add require-cluster=false to leasehold's connection string, but not to the one for sql.Open"
 
 // diagnoseMembership warns if the server in use is outside its cluster. Only a connection string with one host allows that.
 func diagnoseMembership(inUse Identity) []store.Finding {
