@@ -1,6 +1,7 @@
 package postgres_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -38,30 +39,44 @@ func TestRejectedRowDoesNotFailOtherRenewals(t *testing.T) {
 	require.NoError(t, results[1].Err)
 }
 
-// A fence blames this SQLSTATE on a pooler, but a renewal must treat it like any unknown error.
-func TestBatchThatATriggerRefusesWithTheCodeOfAMissingStatement(t *testing.T) {
+// refuseBatches creates a trigger that fails each update of several rows with a SQLSTATE.
+const refuseBatches = `SET search_path = %s;
+CREATE FUNCTION refuse_batches() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+	IF (SELECT count(*) FROM renewed) > 1 THEN
+		RAISE SQLSTATE '%s';
+	END IF;
+	RETURN NULL;
+END $$;
+CREATE TRIGGER refuse_batches AFTER UPDATE ON %s
+REFERENCING NEW TABLE AS renewed EXECUTE FUNCTION refuse_batches()`
+
+func TestWhichFailedBatchesAreRenewedOneByOne(t *testing.T) {
 	t.Parallel()
 	dsn := pgtest.Shared(t)
-	cfg := newTable(t, dsn)
-	s := ready(t, dsn, cfg)
-	claims := []store.Claim{claim("a", time.Hour), claim("b", time.Hour)}
-	for _, c := range claims {
-		_, err := s.Acquire(t.Context(), c)
-		require.NoError(t, err)
+	for code, oneByOne := range map[string]bool{
+		"ZZ000": true,  // an unknown error
+		"26000": true,  // a missing prepared statement, although the store has retried without one
+		"40003": false, // the batch may have been applied
+		"53100": false, // the disk is full
+	} {
+		t.Run(code, func(t *testing.T) {
+			cfg := newTable(t, dsn)
+			s := ready(t, dsn, cfg)
+			claims := []store.Claim{claim("a", time.Hour), claim("b", time.Hour)}
+			for _, c := range claims {
+				_, err := s.Acquire(t.Context(), c)
+				require.NoError(t, err)
+			}
+			exec(t, dsn, fmt.Sprintf(refuseBatches, quote(cfg.Schema), code, quote(cfg.Table)))
+
+			results, err := s.Renew(t.Context(), claims)
+			if !oneByOne {
+				require.ErrorContains(t, err, code)
+				return
+			}
+			require.NoError(t, err)
+			require.NoError(t, results[0].Err)
+			require.NoError(t, results[1].Err)
+		})
 	}
-
-	exec(t, dsn, "SET search_path = "+quote(cfg.Schema)+`;
-		CREATE FUNCTION refuse_batches() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-			IF (SELECT count(*) FROM renewed) > 1 THEN
-				RAISE SQLSTATE '26000';
-			END IF;
-			RETURN NULL;
-		END $$;
-		CREATE TRIGGER refuse_batches AFTER UPDATE ON `+quote(cfg.Table)+`
-		REFERENCING NEW TABLE AS renewed EXECUTE FUNCTION refuse_batches()`)
-
-	results, err := s.Renew(t.Context(), claims)
-	require.NoError(t, err)
-	require.NoError(t, results[0].Err)
-	require.NoError(t, results[1].Err)
 }
