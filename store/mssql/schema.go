@@ -344,8 +344,8 @@ func (s *Store) readSettings(ctx context.Context) (set settings, err error) {
 func (set settings) lacksOpenJSON() bool { return set.level < 130 && !set.babelfish }
 
 // testNewLevel belongs in every message that asks for a higher compatibility level.
-const testNewLevel = "test your application at that level first, " +
-	"because the level changes query plans and how datetime values compare"
+const testNewLevel = "test your application before you raise the level, " +
+	"because a new level changes query plans and how datetime values compare"
 
 // delaysDurability reports whether the database acknowledges commits before they are on disk.
 func (set settings) delaysDurability() bool {

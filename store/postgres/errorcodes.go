@@ -133,7 +133,7 @@ var (
 	notPrimary = servererr.TransientOr("the database may be failing over",
 		"the server refuses changes: for a standby, name all nodes, "+allNodes+"; "+
 			"for a primary, check default_transaction_read_only; "+
-			"a program that only reads may set target_session_attrs=prefer-standby instead")
+			"a program that only reads may set target_session_attrs=prefer-standby instead of read-write")
 	openTransaction = servererr.Wrong("the pool's connections arrive with an open transaction, " +
 		"in which a lock would never be committed: end it in the hook that begins it, such as AfterConnect or PrepareConn, " +
 		"or give the store its own connections with Open")

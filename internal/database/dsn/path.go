@@ -46,8 +46,8 @@ func Path(written string) (path string, warnings Warnings, err error) {
 	if path != written && isOtherFile(written, path) {
 		return "", nil, fmt.Errorf("%w path: it has white space around it, "+
 			"and other programs may have their locks in %q or in %q: "+
-			"stop those that use the first file, rename it together with any -wal file, and correct the path",
-			store.ErrInvalid, written, path)
+			"stop those that use the first file, rename it and any -wal file without overwriting another file, "+
+			"and correct the path", store.ErrInvalid, written, path)
 	}
 
 	problem := unlikelyPaths.problem(path)

@@ -144,6 +144,7 @@ func findConflict(host examined, all []examined) store.Finding {
 			return store.Finding{
 				Found: "its synchronous_standby_names is empty, so after a promotion it would commit without a standby",
 				Remedy: "set synchronous_standby_names on every node, " +
+					"with the application_name of each node that can be promoted, " +
 					"unless a manager such as Patroni sets it at the promotion; " +
 					"with only two nodes, all commits then wait while either is down, even after a promotion",
 			}
