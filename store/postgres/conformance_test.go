@@ -113,7 +113,7 @@ func conforms(t *testing.T, h storetest.Harness, server string, at func(*testing
 // beginSQL begins a transaction of package sql on a separate connection.
 func beginSQL(t *testing.T, dsn string) *sql.Tx {
 	t.Helper()
-	db, err := sql.Open("pgx", with(dsn, "default_query_exec_mode", "cache_describe"))
+	db, err := sql.Open("pgx", with(dsn, "default_query_exec_mode", "exec"))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
 	tx, err := db.BeginTx(t.Context(), nil)
