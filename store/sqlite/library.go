@@ -15,7 +15,7 @@ import (
 const onlyThisDriver = `open the file only with modernc.org/sqlite, as in sql.Open("sqlite", dsn), ` +
 	`or with GORM, sqlite.New(sqlite.Config{DriverName: "sqlite", DSN: dsn}); if you switch from another driver, ` +
 	`add the parameters _txlock=immediate&_pragma=busy_timeout(5000)&_time_format=sqlite to dsn, ` +
-	`because this one stores times in another format by default; if your busy timeout is longer, raise the 5000`
+	`because this one stores times in another format by default; raise busy_timeout if yours is longer`
 
 // librarySQL identifies a build of SQLite by its source, its compiler and its options. Unlike the type of a driver or of an
 // error, the result is the same behind any wrapper.
