@@ -128,32 +128,55 @@ func (s *Store) CheckBlocked(ctx context.Context, name string) error {
 
 // findBlock is a [servererr.BlockFinder]. It never writes, because the server may be a replica without read_only.
 func (s *Store) findBlock(ctx context.Context, name string) (*servererr.BlockedError, error) {
-	_, err := s.pairs(ctx, opBlocked, s.table.fill(awaitTablesSQL))
-	if number(err) == lockTimeout || s.blocksCommits(ctx) {
+	if s.tableIsLocked(ctx) {
 		return s.describeTableLock(ctx, "")
 	}
 
-	name, err = s.findLockedRow(ctx, name)
+	// A user who may only read cannot run the probe above, so the next statement may wait for the table too. Without a
+	// name it scans the table, and can exceed the server's limit without waiting.
+	row, err := s.findLockedRow(ctx, name)
+	waited := number(err) == lockTimeout || name != "" && exceededLimit(err)
 	switch {
-	case number(err) == lockTimeout: // a user who may only read cannot run the probe above
+	case waited:
 		return s.describeTableLock(ctx, "")
-	case name == "":
+	case row == "":
 		return nil, err
 	}
 
 	// Every write locks its row for a moment, so wait for the row to see whether it stays locked.
 	const awaitRowSQL = "SET @name = %s; SELECT name, 1 FROM %s WHERE name = @name FOR UPDATE"
-	_, err = s.pairs(ctx, opBlocked, fmt.Sprintf(awaitRowSQL, literal(name), s.table))
-	if number(err) == lockTimeout {
-		return s.describeRowLock(ctx, name), nil
+	_, err = s.pairs(ctx, opBlocked, fmt.Sprintf(awaitRowSQL, literal(row), s.table))
+	if gaveUp(err) {
+		return s.describeRowLock(ctx, row), nil
 	}
 	return nil, err
 }
+
+// tableIsLocked reports whether another session is known to have locked the whole table. It never writes.
+func (s *Store) tableIsLocked(ctx context.Context) bool {
+	_, err := s.pairs(ctx, opBlocked, s.table.fill(awaitTablesSQL))
+	return gaveUp(err) || s.blocksCommits(ctx)
+}
+
+// gaveUp reports whether a statement that does nothing but wait for a lock has run out of time.
+func gaveUp(err error) bool { return number(err) == lockTimeout || exceededLimit(err) }
 
 // explainAcquire is a [servererr.BlockFinder] for a name whose write has just reached the lock timeout.
 func (s *Store) explainAcquire(ctx context.Context, name string) (*servererr.BlockedError, error) {
 	if blocked := s.findTableLock(ctx); blocked != nil {
 		return blocked, nil
+	}
+	return s.describeRowLock(ctx, name), nil
+}
+
+// explainSlowAcquire is a [servererr.BlockFinder] for a name whose write has just exceeded the server's limit for
+// statements. The write may merely have been slow, so explainSlowAcquire blames a session only if it finds a lock.
+func (s *Store) explainSlowAcquire(ctx context.Context, name string) (*servererr.BlockedError, error) {
+	if blocked := s.findTableLock(ctx); blocked != nil {
+		return blocked, nil
+	}
+	if row, err := s.findLockedRow(ctx, name); row == "" {
+		return nil, err
 	}
 	return s.describeRowLock(ctx, name), nil
 }
@@ -216,7 +239,11 @@ func (s *Store) findTableLock(ctx context.Context) *servererr.BlockedError {
 
 	var blocked *servererr.BlockedError
 	_, err := s.pairs(ctx, opBlocked, s.table.fill(tableProbeSQL))
-	if number(err) == lockTimeout {
+	locked := number(err) == lockTimeout
+	if exceededLimit(err) { // the probe commits, so a slow disk may be the cause
+		locked = s.tableIsLocked(ctx)
+	}
+	if locked {
 		blocked, _ = s.describeTableLock(ctx, "")
 	}
 
