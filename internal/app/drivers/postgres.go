@@ -36,8 +36,11 @@ var Postgres = &Kind{
 	Schema: func(cfg Config) (string, error) { return postgres.Schema(cfg.postgres()) },
 	Grants: func(cfg Config, role string) (string, error) { return postgres.Grants(cfg.postgres(), role) },
 	toRead: func(u dsn.URL) dsn.URL {
+		target, named := u.Param("target_session_attrs")
+		chosen := named && target != "any" // "any" is the default
+
 		// If there are several hosts, keep reading from the primary, because a standby may lag.
-		if _, chosen := u.Param("target_session_attrs"); chosen || !hasOneHost(u) {
+		if chosen || !hasOneHost(u) {
 			return u
 		}
 		return u.With("target_session_attrs", "prefer-standby") // this accepts a single host in either role

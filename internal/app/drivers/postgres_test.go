@@ -51,6 +51,20 @@ func TestReaderAcceptsAStandbyOnlyIfItIsTheOnlyHost(t *testing.T) {
 	}
 }
 
+func TestReaderKeepsEveryTargetButTheDefault(t *testing.T) {
+	for address, want := range map[string]string{
+		"postgres://a/orders?target_session_attrs=any":        "prefer-standby",
+		"postgres://a,b/orders?target_session_attrs=any":      "any",
+		"postgres://a/orders?target_session_attrs=read-write": "read-write",
+		"postgres://a/orders?target_session_attrs=primary":    "primary",
+	} {
+		u, err := Postgres.ParseURL(address)
+		require.NoError(t, err)
+		target, _ := Postgres.toRead(u).Param("target_session_attrs")
+		assert.Equal(t, want, target, address)
+	}
+}
+
 func TestReaderLeavesAPipeForTheLogin(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("Windows has no /dev/fd")
