@@ -80,11 +80,18 @@ func TestAdviceForAPoolerChangesNoValueOfTheApplication(t *testing.T) {
 	}
 	require.Error(t, refusal)
 
+	// This pooler clears the session after each transaction, as if the next one always got another session.
+	forgetful := server.Bouncer(t, "server_reset_query_always = 1")
+
 	for source, text := range map[string]string{"the fence": refusal.Error(), "the manual": readText(t, "../../docs/stores.md")} {
 		for _, setting := range advised(t, execMode, text) {
 			got, err := insert(pooled + "&" + setting)
 			require.NoError(t, err, "%s advises %s", source, setting)
 			assert.Equal(t, want, got, "%s advises %s", source, setting)
+
+			db, _ := applicationOn(t, forgetful+"&"+setting, s)
+			_, err = db.ExecContext(t.Context(), "SELECT count(*) FROM orders WHERE day = $1", midnight)
+			require.NoError(t, err, "%s advises %s, which must work outside a transaction too", source, setting)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -9,7 +10,7 @@ import (
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
 )
 
-// Every user may read pg_locks, but sees little about the sessions of other users.
+// By default every user may read pg_locks, but sees little about the sessions of other users.
 const (
 	sessionColumns = `a.pid,
 	coalesce(a.usename, ''),
@@ -91,9 +92,10 @@ func (s *Store) CheckBlocked(ctx context.Context, name string) error {
 	return servererr.BlockFinder(s.findBlock).Check(ctx, name)
 }
 
-// explainTimeout adds the blocking session to an error, if it is a lock timeout.
+// explainTimeout adds the blocking session to the error of a wait for a row that has timed out. The server's
+// statement_timeout may have ended the wait before the store's own lock timeout.
 func (s *Store) explainTimeout(ctx context.Context, name string, err error) error {
-	if code(err) != lockTimeout {
+	if code(err) != lockTimeout && code(err) != queryCanceled {
 		return err
 	}
 	return servererr.BlockFinder(s.findBlock).Explain(ctx, name, err)
@@ -150,6 +152,16 @@ func (s *Store) findBlock(ctx context.Context, name string) (*servererr.BlockedE
 		return blockedBy(name, lockers[i]), nil
 	}
 	return blockedBy(name, lockers...), nil
+}
+
+// findVisibleBlock is the [servererr.BlockFinder] of a diagnosis. The diagnosis has already checked the permissions on the
+// table, so a denial can only concern the server's views and functions.
+func (s *Store) findVisibleBlock(ctx context.Context, name string) (*servererr.BlockedError, error) {
+	blocked, err := s.findBlock(ctx, name)
+	if denial := denialIn(err); denial != nil {
+		return nil, fmt.Errorf("%w: %w", servererr.ErrHidden, denial)
+	}
+	return blocked, err
 }
 
 func blockedBy(name string, lockers ...locker) *servererr.BlockedError {

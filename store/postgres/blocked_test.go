@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -40,6 +41,11 @@ func TestBlockingSessionIsNamed(t *testing.T) {
 	t.Run("a holder freezes after Fence", func(t *testing.T) {
 		_, err := s.Acquire(t.Context(), claim("job", time.Second))
 		assert.ErrorContains(t, err, kill)
+		if pace.Full() { // statement_timeout ends the wait before the lock timeout does
+			_, err = open(t, with(h.dsn, "statement_timeout", "1s"), h.cfg).Acquire(t.Context(), claim("job", time.Hour))
+			assert.ErrorContains(t, err, "57014")
+			assert.ErrorContains(t, err, kill)
+		}
 		assert.ErrorContains(t, s.CheckBlocked(t.Context(), "job"), kill)
 		assert.Contains(t, finding(t, s, "transactions").Remedy, kill)
 		require.NoError(t, frozen.Rollback(t.Context()))

@@ -44,6 +44,7 @@ func (s *Store) addReplicas(cfg Config) error {
 
 	replica := func(p *pool) server.Node {
 		p.replica = true
+		p.strict.parent.Store(&s.pool.strict)
 		p.history.Limit = servererr.MaxReplicaOutage
 		return node{p, s.sql.readExpiries}
 	}

@@ -14,8 +14,10 @@ const (
 	readOnly        = "25006"
 	notPrepared     = "26000"
 	notSerializable = "40001"
+	denied          = "42501"
 	preparedTwice   = "42P05"
 	lockTimeout     = "55P03"
+	queryCanceled   = "57014"
 )
 
 // errorRow gives the meaning of some of the server's errors.
@@ -48,8 +50,8 @@ var loginMeanings = []errorRow{
 	{"08P01", "SSL required", servererr.Wrong("the pooler accepts only encrypted connections: " +
 		"put sslmode=verify-full into the connection string")},
 	{"08P01", "unsupported startup parameter", wrongParameter},
-	{"42501", "parameter", wrongParameter},
-	{"42501", "", servererr.Refused(maintenance,
+	{denied, "parameter", wrongParameter},
+	{denied, "", servererr.Refused(maintenance,
 		"this user must not connect to the database: GRANT CONNECT ON DATABASE … TO the user")},
 	{"0A 22 42 55P02", "", wrongParameter},
 	{"55000", "", servererr.TransientOr(maintenance, "the database accepts no connections: "+
@@ -83,12 +85,13 @@ var statementMeanings = []errorRow{
 	// Configuration errors.
 	{"42P01 3F000", "", servererr.Wrong("the table {table}, or its sequence, is missing: " +
 		"create it with leasehold schema --apply, or in Go with EnsureSchema")},
-	{"42501", "row-level security", servererr.Wrong(
+	{denied, "row-level security", servererr.Wrong(
 		"row-level security refuses a row: ALTER TABLE {table} DISABLE ROW LEVEL SECURITY")},
-	{"42501", "", servererr.Wrong("this user lacks a permission: " +
+	{denied, "", servererr.Wrong("this user lacks a permission: " +
 		"let an administrator create {table} and grant what it needs, with the " +
 		"scripts of Schema and Grants (leasehold schema --grant ROLE --apply); if the table does not exist yet, " +
-		"--schema or Config.Schema can name a schema in which this user may create it, such as public")},
+		"--schema or Config.Schema can name a schema in which this user may create it, such as public; " +
+		"if the error names a view or function of pg_catalog, grant access to that instead")},
 	{"55000", "replica identity", servererr.Wrong(
 		"a publication needs the key of the table: ALTER TABLE {table} REPLICA IDENTITY DEFAULT")},
 	{"2200H", "", servererr.Wrong(

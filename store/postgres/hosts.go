@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -79,6 +80,7 @@ func (s *Store) openEach(each []address) (nodes []server.Host) {
 		}
 
 		p.replica = true
+		p.strict.parent.Store(&s.pool.strict)
 		n := node{p, s.sql.readExpiries}
 		nodes = append(nodes, server.Host{
 			Node:     n,
@@ -173,9 +175,28 @@ func (p *pool) describe(ctx context.Context, conn *pgconn.PgConn) (hosts.Node, e
 		return hosts.Node{}, postLoginError{err, !p.target.severalHosts}
 	}
 	if id.Role == hosts.Replica {
-		id.Refusal = p.target.validate(ctx, conn)
+		id.Refusal = p.validate(ctx, conn)
+	}
+	if !id.Standby && errors.Is(id.Refusal, pgconn.ErrReadOnlyConnection) {
+		id.Refusal = p.explainReadOnlyPrimary(id.Refusal)
 	}
 	return id.Node, nil
+}
+
+// explainReadOnlyPrimary adds a remedy to the refusal of a primary whose sessions are read-only, as they often are for a
+// monitoring role. With one host, [notPrimary] has the remedy.
+//
+// The store does not simply use such a primary for reads, because it may be the retired side of a blue/green switch.
+func (p *pool) explainReadOnlyPrimary(refusal error) error {
+	if p.hosts == nil {
+		return refusal
+	}
+
+	remedy := "this is a primary, so check default_transaction_read_only"
+	if p.hosts.OnlyReads() {
+		remedy += "; a program that only reads may set target_session_attrs=primary"
+	}
+	return fmt.Errorf("%w (%s)", refusal, remedy)
 }
 
 // admitBy returns a check that accepts a new connection if admit accepts its server.
@@ -277,7 +298,12 @@ WHERE name = '%[2]s'`, t, name, literal(t.String()))
 // scan would overlook one side of a split brain and grant locks on the other side.
 func (p *pool) testCommit(ctx context.Context, conn *pgconn.PgConn) error {
 	name := fmt.Sprint("leasehold/probe/", rand.Uint64()) // a random name keeps tests from waiting for each other
-	err := conn.Exec(ctx, testCommitSQL(p.table, name)).Close()
+	change := testCommitSQL(p.table, name)
+	err := conn.Exec(ctx, change).Close()
+	if code(err) == notSerializable { // at SERIALIZABLE, the tests of several processes conflict despite their names
+		err = conn.Exec(ctx, readCommittedSQL+";\n"+change).Close()
+	}
+
 	switch {
 	case err != nil && mayBeApplied(err):
 		return err

@@ -17,12 +17,19 @@ import (
 	"github.com/aaravsoft/leasehold/store/postgres"
 )
 
+// conflictSQL fails every test commit at SERIALIZABLE, as the concurrent tests of other processes do by chance.
+const conflictSQL = `CREATE FUNCTION conflict() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE serialization_failure; END';
+CREATE TRIGGER conflict AFTER DELETE ON leasehold.leases FOR EACH ROW
+WHEN (OLD.owner = 'probe' AND current_setting('transaction_isolation') = 'serializable')
+EXECUTE FUNCTION conflict()`
+
 // The old primary still has an asynchronous follower, so only a test commit shows that it has lost its quorum.
 func TestReadBeforeALockFindsThePrimaryThatCommits(t *testing.T) {
 	pace.Long(t)
 	t.Parallel()
 	old := pgtest.Start(t)
 	ready(t, old.DSN(), postgres.Config{})
+	exec(t, old.DSN(), conflictSQL)
 	next := old.Standby(t, "next", "")
 	old.Standby(t, "reports", "")
 	require.NoError(t, old.Set("synchronous_standby_names", "next"))
@@ -58,6 +65,10 @@ func TestReadBeforeALockFindsThePrimaryThatCommits(t *testing.T) {
 
 	var calls sync.WaitGroup
 	defer calls.Wait()
+
+	serializable := open(t, with(dsn, "default_transaction_isolation", "serializable"), postgres.Config{})
+	calls.Go(func() { assert.NoError(t, acquire(t, serializable), "a conflict is no proof of a commit") })
+
 	for name, first := range map[string]func(*mutex.Client) error{
 		"a slot":   func(c *mutex.Client) error { return unlock(c.Counted("exports", 3).Lock(ctx)) },
 		"a reader": func(c *mutex.Client) error { return c.RWLock("prices", 3).Read(ctx, work) },

@@ -181,10 +181,14 @@ func TestFailoverIsUndoneOnceThePromotedNodeHasRejoined(t *testing.T) {
 	require.NoError(t, old.Stop())
 	require.NoError(t, promoted.Promote())
 
-	s := open(t, withHosts(old.Address(), promoted.Address()), postgres.Config{})
-	require.NoError(t, acquire(t, s))
-	postgres.AwaitSweep(s)
-	postgres.AwaitScan(s)
+	dsn := withHosts(old.Address(), promoted.Address())
+	serializable := with(dsn, "default_transaction_isolation", "serializable")
+	stores := []*postgres.Store{open(t, dsn, postgres.Config{}), open(t, serializable, postgres.Config{})}
+	for _, s := range stores {
+		require.NoError(t, acquire(t, s))
+		postgres.AwaitSweep(s)
+		postgres.AwaitScan(s)
+	}
 
 	// A switchover begins. The old primary has as many followers as there are standbys, but not the same ones.
 	unlisted := promoted.Standby(t, "unlisted", "")
@@ -197,11 +201,15 @@ func TestFailoverIsUndoneOnceThePromotedNodeHasRejoined(t *testing.T) {
 		followers, _ := old.Ask(t.Context(), "SELECT count(*)::text FROM pg_stat_replication")
 		return followers == "1"
 	}, time.Minute, 10*time.Millisecond)
-	refuses(t, s, "has already used timeline 2")
+	for _, s := range stores {
+		refuses(t, s, "has already used timeline 2")
+	}
 
 	require.NoError(t, unlisted.Stop())
 	require.NoError(t, promoted.Rebuild(t.Context(), old, "promoted", ""))
-	require.NoError(t, acquire(t, s))
+	for _, s := range stores {
+		require.NoError(t, acquire(t, s))
+	}
 }
 
 func TestRefusedFunctionsDoNotHideASecondPrimary(t *testing.T) {

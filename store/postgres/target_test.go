@@ -48,6 +48,25 @@ func TestConnectionStringThatAsksForAStandby(t *testing.T) {
 		require.NotContains(t, err.Error(), "may set")
 	}
 
+	// If a role is read-only on the primary too, only a program that reads gets the advice to accept that.
+	exec(t, primary.DSN(), "CREATE ROLE monitor LOGIN SUPERUSER; ALTER ROLE monitor SET default_transaction_read_only = on")
+	require.NoError(t, standby.CatchUp(t.Context(), primary))
+	monitor := func(value, hosts string) *postgres.Store {
+		return open(t, with(as(withHosts(hosts), "monitor"), "target_session_attrs", value), postgres.Config{})
+	}
+	for _, value := range []string{"any", "read-write"} {
+		_, err := monitor(value, both).Get(t.Context(), "free")
+		require.ErrorContains(t, err, primary.Address()+": read only connection (this is a primary")
+		require.NotContains(t, err.Error(), standby.Address()+": read only connection (")
+		require.ErrorContains(t, err, "only reads may set target_session_attrs=primary")
+
+		err = acquire(monitor(value, both))
+		require.ErrorContains(t, err, "check default_transaction_read_only")
+		require.NotContains(t, err.Error(), "target_session_attrs")
+	}
+	read(monitor("primary", both))
+	require.ErrorContains(t, acquire(monitor("any", primary.Address())), "for a primary, check default_transaction_read_only")
+
 	// A program that only reads needs no primary.
 	require.NoError(t, primary.Stop())
 	read(asking("prefer-standby", both))
