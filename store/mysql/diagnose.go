@@ -97,7 +97,7 @@ func (s *Store) pairs(ctx context.Context, op, text string) (variables, error) {
 
 func (s *Store) diagnoseEncryption(ctx context.Context) []store.Finding {
 	const check = "encryption"
-	const remedy = "unless the network is trusted, give the server a certificate that its clients trust, " +
+	const remedy = "unless the network is trusted, give the server a certificate that names its host and that its clients trust, " +
 		"and put tls=true into the connection string"
 
 	var own *connection

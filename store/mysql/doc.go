@@ -16,7 +16,8 @@
 //
 // The scheme is mysql or mariadb, with or without the prefix "jdbc:". The DSN format of go-sql-driver/mysql works too,
 // including networks and TLS configurations that the application has registered. With tls=true, both the Store and the
-// driver verify the server's certificate and its host name, so the system must trust the certificate's authority.
+// driver verify the server's certificate and its host name, so the system must trust the certificate's authority. The
+// certificate that MySQL generates names no host, so it never passes.
 //
 // The following parameters and a list of hosts are only for the Store. Keep them out of the DSN that the application
 // passes to sql.Open, because the driver cannot connect with them.

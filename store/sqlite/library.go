@@ -12,10 +12,12 @@ import (
 // onlyThisDriver belongs in every message that suggests sharing the file with the application. Without
 // _time_format, the driver would store times differently than mattn's, and a unique index would accept the same time
 // twice. Adding it does the same harm to an application that already uses this driver, so the advice has a condition.
+// Other drivers, such as ncruces/go-sqlite3, have formats of their own.
 const onlyThisDriver = `open the file only with modernc.org/sqlite, as in sql.Open("sqlite", dsn), ` +
 	`or with GORM, sqlite.New(sqlite.Config{DriverName: "sqlite", DSN: dsn}); if you switch from another driver, ` +
 	`add the parameters _txlock=immediate&_pragma=busy_timeout(5000)&_time_format=sqlite to dsn, ` +
-	`because this one stores times in another format by default; raise busy_timeout if yours is longer`
+	`so that times have the format of mattn/go-sqlite3; if your driver was not that one, ` +
+	`also read every stored time and write it back; raise busy_timeout if yours is longer`
 
 // librarySQL identifies a build of SQLite by its source, its compiler and its options. Unlike the type of a driver or of an
 // error, the result is the same behind any wrapper.
