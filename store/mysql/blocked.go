@@ -132,8 +132,8 @@ func (s *Store) findBlock(ctx context.Context, name string) (*servererr.BlockedE
 		return s.describeTableLock(ctx, "")
 	}
 
-	// A user who may only read cannot run the probe above, so the next statement may wait for the table too. Without a
-	// name it scans the table, and can exceed the server's limit without waiting.
+	// A user who may only read cannot run the probe of tableIsLocked, so the next statement may wait for the table too.
+	// Without a name it scans the table, and can exceed the server's limit without waiting.
 	row, err := s.findLockedRow(ctx, name)
 	waited := number(err) == lockTimeout || name != "" && exceededLimit(err)
 	switch {

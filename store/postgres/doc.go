@@ -38,8 +38,8 @@
 //     connections.
 //   - The Store cannot see the server's warnings. If an operator cancels a commit that is waiting for a synchronous
 //     standby, the grant counts, although a failover can lose it.
-//   - If the default isolation level is SERIALIZABLE, pgx cannot connect to a standby with target_session_attrs=standby
-//     or prefer-standby.
+//   - If the default isolation level is SERIALIZABLE, a pool from pgxpool.New or NewWithConfig cannot connect to a
+//     standby with target_session_attrs=standby or prefer-standby.
 //   - The pool's hooks and tracer get contexts without the caller's values. A panic in PrepareConn or BeforeAcquire
 //     costs the pool a connection for good. From the second panic at the latest, all calls of the Store therefore fail
 //     with [store.ErrMisconfigured]. A panic in BeforeConnect or AfterConnect ends the process.

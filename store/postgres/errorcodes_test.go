@@ -114,3 +114,9 @@ func TestMeaningOfAFailedStatement(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAMissingPrivilegeIsADenial(t *testing.T) {
+	hidden := &pgconn.PgError{Code: "42501"}
+	assert.Same(t, hidden, denialIn(fmt.Errorf("with a remedy: %w", hidden)))
+	assert.NoError(t, denialIn(&pgconn.PgError{Code: "55P03"}))
+}

@@ -188,12 +188,12 @@ func (p *pool) describe(ctx context.Context, conn *pgconn.PgConn) (hosts.Node, e
 //
 // The store does not simply use such a primary for reads, because it may be the retired side of a blue/green switch.
 func (p *pool) explainReadOnlyPrimary(refusal error) error {
-	if p.hosts == nil {
+	if !p.target.severalHosts {
 		return refusal
 	}
 
 	remedy := "this is a primary, so check default_transaction_read_only"
-	if p.hosts.OnlyReads() {
+	if !p.target.writes.Load() {
 		remedy += "; a program that only reads may set target_session_attrs=primary"
 	}
 	return fmt.Errorf("%w (%s)", refusal, remedy)

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"io"
 	"net"
 	"testing"
 
@@ -16,6 +17,9 @@ func TestOnlyTheRefusalOfTheLevelMeansAStandby(t *testing.T) {
 	sameText := &pgconn.PgError{Code: "0A000", Routine: "exec_stmt_raise", Message: "cannot use serializable mode in a hot standby"}
 	assert.Equal(t, notOurTable, meaningOf(sameText))
 	assert.Equal(t, contention, meaningOf(&pgconn.PgError{Code: "40001", Routine: routine}))
+
+	wantsStandby := target{standby: "standby"}
+	assert.Zero(t, wantsStandby.explain(io.EOF), "an outage is not blamed on the level")
 }
 
 // connToPort is a connection that has nothing but a remote address.

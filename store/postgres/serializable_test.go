@@ -106,6 +106,11 @@ func (c strictCluster) reads(t *testing.T) {
 		})
 	}
 
+	for target, want := range map[string]error{"read-write": pgconn.ErrReadOnlyConnection, "primary": pgconn.ErrStandbyConnection} {
+		_, err := open(t, c.dsn("strict", target, c.standby), postgres.Config{}).Get(t.Context(), "job")
+		assert.ErrorIs(t, err, want, "%s still rules a standby out", target)
+	}
+
 	eachConstructor(t, "New", func(t *testing.T, newPool constructor) {
 		refusals := c.standby.WatchLog(t, refusedLevel)
 		pool := newPool(t, with(c.dsn("strict", "any", c.standby), "pool_max_conns", "1"), loginHooks{})
@@ -115,6 +120,12 @@ func (c strictCluster) reads(t *testing.T) {
 		readsJob(t, s)
 		require.NoError(t, s.EnsureSchema(t.Context()))
 		assert.Equal(t, 1, refusals())
+
+		require.ErrorIs(t, acquire(t, s), store.ErrUnavailable)
+		plans := c.standby.WatchLog(t, "force_generic_plan")
+		readsJob(t, s)
+		assert.Equal(t, 2, refusals(), "only the write is refused")
+		assert.Positive(t, plans(), "reads still pin their plans")
 
 		var level string
 		require.NoError(t, pool.QueryRow(t.Context(), "SHOW transaction_isolation").Scan(&level))
@@ -184,13 +195,16 @@ func (c strictCluster) diagnosis(t *testing.T) {
 
 func (c strictCluster) otherServers(t *testing.T) {
 	onStandby := c.standby.WatchLog(t, changedLevel)
-	readsJob(t, open(t, c.dsn("postgres", "standby", c.standby), postgres.Config{}))
+	usual := open(t, c.dsn("postgres", "standby", c.standby), postgres.Config{Replicas: []string{c.standby.DSN()}})
+	readsJob(t, usual)
+	_, err := usual.Confirm(t.Context(), []store.Lease{{Name: "job", Owner: "nobody"}})
+	require.NoError(t, err)
 	assert.Zero(t, onStandby())
 
 	onPrimary := c.primary.WatchLog(t, changedLevel)
 	s := open(t, c.dsn("strict", "prefer-standby", c.standby, c.primary), postgres.Config{})
 	postgres.Calm(s) // a conflict with a sweep would change the statements
-	_, err := s.Get(t.Context(), "job")
+	_, err = s.Get(t.Context(), "job")
 	require.NoError(t, err)
 	require.NoError(t, acquire(t, s))
 	readsJob(t, s)

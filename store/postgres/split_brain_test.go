@@ -237,6 +237,7 @@ func TestServerMayRefuseToIdentifyItself(t *testing.T) {
 	ready(t, server.DSN(), postgres.Config{})
 	exec(t, server.DSN(), `CREATE ROLE app LOGIN; GRANT USAGE ON SCHEMA leasehold TO app;
 		GRANT ALL ON leasehold.leases, leasehold.leases_token TO app; REVOKE ALL ON FUNCTION pg_control_system, pg_postmaster_start_time FROM PUBLIC`)
+	changes := server.WatchLog(t, "SET transaction_isolation = 'read committed'; SELECT")
 	for _, dsn := range []string{server.DSN(), withHosts(server.Address(), linkTo(t, server).Address())} {
 		s := open(t, as(dsn, "app"), postgres.Config{})
 		for range 2 {
@@ -244,6 +245,7 @@ func TestServerMayRefuseToIdentifyItself(t *testing.T) {
 			s.CloseIdleConnections()
 		}
 	}
+	require.Zero(t, changes(), "these refusals have nothing to do with the isolation level")
 }
 
 func TestCommitWhoseWaitWasCanceledByThePoolHasAnUnknownOutcome(t *testing.T) {

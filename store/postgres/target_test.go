@@ -63,6 +63,7 @@ func TestConnectionStringThatAsksForAStandby(t *testing.T) {
 		err = acquire(monitor(value, both))
 		require.ErrorContains(t, err, "check default_transaction_read_only")
 		require.NotContains(t, err.Error(), "target_session_attrs")
+		require.NotContains(t, finding(t, monitor(value, both), "connection").Found, "target_session_attrs")
 	}
 	read(monitor("primary", both))
 	require.ErrorContains(t, acquire(monitor("any", primary.Address())), "for a primary, check default_transaction_read_only")

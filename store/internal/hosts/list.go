@@ -107,9 +107,6 @@ func (l *List) AllowCommits() {
 	}
 }
 
-// OnlyReads reports whether [List.AllowCommits] has not been called yet.
-func (l *List) OnlyReads() bool { return !l.writes.Load() }
-
 // Choose returns the host for a new connection. It never waits for a routine scan. The store must pass what the connection
 // finds to [Route.Admit], and must call [List.Doubt] if the connection fails.
 func (l *List) Choose(ctx context.Context) (*Route, error) {
