@@ -39,7 +39,8 @@ func TestLockedRowIsNamedDespiteAStatementLimit(t *testing.T) {
 
 	h.ask(kill)
 	h.await("SELECT COUNT(*) = 0 FROM information_schema.processlist WHERE id = " + strings.TrimPrefix(kill, "KILL "))
-	h.grant(s, "job")
+	assert.NoError(t, s.CheckBlocked(t.Context(), "job"))
+	h.grant(h.open(), "job") // on a busy machine, a commit could exceed the limit
 }
 
 func TestLockedTableIsNamedDespiteAStatementLimit(t *testing.T) {

@@ -291,7 +291,7 @@ WHERE name = '%[2]s'`, t, name, literal(t.String()))
 }
 
 // testCommit implements [hosts.Session.Commit]. If the server refuses the statement for any reason, the test passes
-// merely because the server has responded.
+// merely because the server has responded. Only a serialization failure is first retried, at READ COMMITTED.
 //
 // A refusal, such as a missing privilege or a lock timeout, comes before the wait for the standbys, so it does not show
 // that the primary has lost them. The primary may still commit for other users, or a moment later. If the test failed, a
