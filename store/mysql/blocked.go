@@ -132,12 +132,11 @@ func (s *Store) findBlock(ctx context.Context, name string) (*servererr.BlockedE
 		return s.describeTableLock(ctx, "")
 	}
 
-	// A user who may only read cannot run the probe of tableIsLocked, so the next statement may wait for the table too.
-	// Without a name it scans the table, and can exceed the server's limit without waiting.
 	row, err := s.findLockedRow(ctx, name)
-	waited := number(err) == lockTimeout || name != "" && exceededLimit(err)
 	switch {
-	case waited:
+	case name == "" && statementTimedOut(err): // the statement scans the table, so it may merely have been slow
+		return nil, err
+	case gaveUp(err): // a user who may only read cannot run the probe of tableIsLocked
 		return s.describeTableLock(ctx, "")
 	case row == "":
 		return nil, err
@@ -159,7 +158,7 @@ func (s *Store) tableIsLocked(ctx context.Context) bool {
 }
 
 // gaveUp reports whether a statement that does nothing but wait for a lock has run out of time.
-func gaveUp(err error) bool { return number(err) == lockTimeout || exceededLimit(err) }
+func gaveUp(err error) bool { return number(err) == lockTimeout || statementTimedOut(err) }
 
 // explainAcquire is a [servererr.BlockFinder] for a name whose write has just reached the lock timeout.
 func (s *Store) explainAcquire(ctx context.Context, name string) (*servererr.BlockedError, error) {
@@ -169,8 +168,8 @@ func (s *Store) explainAcquire(ctx context.Context, name string) (*servererr.Blo
 	return s.describeRowLock(ctx, name), nil
 }
 
-// explainSlowAcquire is a [servererr.BlockFinder] for a name whose write has just exceeded the server's limit for
-// statements. The write may merely have been slow, so explainSlowAcquire blames a session only if it finds a lock.
+// explainSlowAcquire is a [servererr.BlockFinder] for a name whose write has just reached the server's statement
+// timeout. The write may merely have been slow, so explainSlowAcquire blames a session only if it finds a lock.
 func (s *Store) explainSlowAcquire(ctx context.Context, name string) (*servererr.BlockedError, error) {
 	if blocked := s.findTableLock(ctx); blocked != nil {
 		return blocked, nil
@@ -240,7 +239,7 @@ func (s *Store) findTableLock(ctx context.Context) *servererr.BlockedError {
 	var blocked *servererr.BlockedError
 	_, err := s.pairs(ctx, opBlocked, s.table.fill(tableProbeSQL))
 	locked := number(err) == lockTimeout
-	if exceededLimit(err) { // the probe commits, so a slow disk may be the cause
+	if statementTimedOut(err) { // the probe commits, so a slow disk may be the cause
 		locked = s.tableIsLocked(ctx)
 	}
 	if locked {

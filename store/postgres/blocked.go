@@ -159,7 +159,7 @@ func (s *Store) findBlock(ctx context.Context, name string) (*servererr.BlockedE
 func (s *Store) findVisibleBlock(ctx context.Context, name string) (*servererr.BlockedError, error) {
 	blocked, err := s.findBlock(ctx, name)
 	if denial := denialIn(err); denial != nil {
-		return nil, fmt.Errorf("%w: %w", servererr.ErrHidden, denial)
+		return nil, fmt.Errorf("%w: could not look for open transactions: %w", servererr.ErrNotChecked, denial)
 	}
 	return blocked, err
 }

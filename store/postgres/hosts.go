@@ -192,7 +192,7 @@ func (p *pool) explainReadOnlyPrimary(refusal error) error {
 		return refusal
 	}
 
-	remedy := "this is a primary, so check default_transaction_read_only"
+	remedy := "if this is the primary, check default_transaction_read_only"
 	if !p.target.writes.Load() {
 		remedy += "; a program that only reads may set target_session_attrs=primary"
 	}

@@ -77,6 +77,14 @@ func readsJob(t *testing.T, s *postgres.Store) {
 	require.Contains(t, names, "job")
 }
 
+// disconnect makes the next call of a store log in again. A ping or a late login could otherwise keep a connection open.
+func disconnect(s *postgres.Store) {
+	postgres.StopPings(s)
+	postgres.AwaitWaiters(s)
+	postgres.Settle(s)
+	s.CloseIdleConnections()
+}
+
 func (c strictCluster) reads(t *testing.T) {
 	// A pooler in statement mode refuses BEGIN.
 	_, port, err := net.SplitHostPort(c.standby.Address())
@@ -94,7 +102,7 @@ func (c strictCluster) reads(t *testing.T) {
 			warnings, keepalives := c.standby.WatchLog(t, "WARNING:"), c.standby.WatchLog(t, "'tcp_keepalives_idle'")
 			s := open(t, dsn, postgres.Config{})
 			readsJob(t, s)
-			s.CloseIdleConnections()
+			disconnect(s)
 			before := keepalives()
 			_, err := s.Get(t.Context(), "job")
 			require.NoError(t, err)
@@ -164,7 +172,9 @@ func (c strictCluster) writes(t *testing.T) {
 				// After a refused write, the pool must not keep the connection that leads to the standby.
 				pool := fromNewWithConfig(t, c.dsn(role, "any", c.standby), loginHooks{})
 				logged := c.standby.WatchLog(t, "ERROR:")
-				all = append(all, "New: "+verdict(t, write(onPool(t, pool, postgres.Config{}))))
+				s := onPool(t, pool, postgres.Config{})
+				postgres.StopPings(s) // a ping would take an idle connection
+				all = append(all, "New: "+verdict(t, write(s)))
 				return append(all, fmt.Sprintf("%d errors, %d idle connections", logged(), pool.Stat().IdleConns()))
 			}
 			assert.Equal(t, outcomes("postgres"), outcomes("strict"))
@@ -244,7 +254,7 @@ func (c strictCluster) promotion(t *testing.T) {
 	require.NoError(t, c.standby.Set("synchronous_standby_names", ""))
 	require.NoError(t, c.standby.Promote())
 
-	choosy.CloseIdleConnections()
+	disconnect(choosy)
 	_, err := choosy.Get(t.Context(), "job")
 	require.ErrorIs(t, err, pgconn.ErrPrimaryConnection)
 	_, err = own.Get(t.Context(), "job") // its login finds the promotion

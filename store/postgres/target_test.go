@@ -56,7 +56,7 @@ func TestConnectionStringThatAsksForAStandby(t *testing.T) {
 	}
 	for _, value := range []string{"any", "read-write"} {
 		_, err := monitor(value, both).Get(t.Context(), "free")
-		require.ErrorContains(t, err, primary.Address()+": read only connection (this is a primary")
+		require.ErrorContains(t, err, primary.Address()+": read only connection (if this is the primary")
 		require.NotContains(t, err.Error(), standby.Address()+": read only connection (")
 		require.ErrorContains(t, err, "only reads may set target_session_attrs=primary")
 

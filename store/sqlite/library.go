@@ -17,7 +17,7 @@ const onlyThisDriver = `open the file only with modernc.org/sqlite, as in sql.Op
 	`or with GORM, sqlite.New(sqlite.Config{DriverName: "sqlite", DSN: dsn}); if you switch from another driver, ` +
 	`add the parameters _txlock=immediate&_pragma=busy_timeout(5000)&_time_format=sqlite to dsn, ` +
 	`so that times have the format of mattn/go-sqlite3; if you switch from a driver other than mattn's, ` +
-	`also scan every time that it has stored into a time.Time, and write it back; raise busy_timeout if yours is longer`
+	`also scan the times that it has stored into time.Time, and write them back; raise busy_timeout if yours is longer`
 
 // librarySQL identifies a build of SQLite by its source, its compiler and its options. Unlike the type of a driver or of an
 // error, the result is the same behind any wrapper.

@@ -90,10 +90,6 @@ func (e *BlockedError) remedy() string {
 // kill returns the statement that ends a session.
 func (e *BlockedError) kill(id string) string { return strings.ReplaceAll(e.Kill, "{id}", id) }
 
-// ErrHidden is wrapped by the error of a [BlockFinder] if the server does not show its sessions or their locks to this
-// user. That is not a problem, because locks work without them.
-var ErrHidden = errors.New("could not look for open transactions")
-
 // BlockFinder looks for a session that blocks the row of a name. If name is "", it checks all expired rows. It returns
 // nil if nothing is blocked.
 type BlockFinder func(ctx context.Context, name string) (*BlockedError, error)
@@ -114,8 +110,8 @@ func (find BlockFinder) Check(ctx context.Context, name string) error {
 func (find BlockFinder) Diagnose(ctx context.Context) store.Finding {
 	const check = "transactions"
 	switch blocked, err := find(ctx, ""); {
-	case errors.Is(err, ErrHidden):
-		return store.Finding{Check: check, Found: "not checked: " + err.Error()}
+	case errors.Is(err, ErrNotChecked):
+		return store.Finding{Check: check, Found: err.Error()}
 	case err != nil:
 		return FailedCheck(check, err)
 	case blocked != nil:

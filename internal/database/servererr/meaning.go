@@ -139,6 +139,10 @@ func (e *AdviceError) Error() string { return errtext.Of(e.Err) + " (" + e.Remed
 
 func (e *AdviceError) Unwrap() error { return e.Err }
 
+// ErrNotChecked is wrapped by the error of a check if the server cannot report a fact that locks do not depend on. A
+// diagnosis says so, and goes on.
+var ErrNotChecked = errors.New("not checked")
+
 // FailedCheck is like [store.FailedCheck], but uses the remedy of an [AdviceError] if err has one.
 func FailedCheck(check string, err error) store.Finding {
 	if advice, ok := errors.AsType[*AdviceError](err); ok {

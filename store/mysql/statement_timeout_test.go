@@ -13,20 +13,25 @@ import (
 	"github.com/aaravsoft/leasehold/store/mysql"
 )
 
-// limited opens a store whose statements the server ends before they reach a lock timeout. MySQL does not limit writes, so
-// the lock timeouts are raised only on MariaDB.
-func (h *home) limited(address string) *mysql.Store {
-	settings := "SET max_execution_time = 900;"
+// shortTimeout returns the settings with which the server ends a statement before it reaches a lock timeout. MySQL's
+// statement timeout does not end a write, so the lock timeouts are raised only on MariaDB.
+func shortTimeout() string {
 	if mysqltest.MariaDB() {
-		settings = "SET max_statement_time = 1, innodb_lock_wait_timeout = 600, lock_wait_timeout = 600;"
+		return "SET max_statement_time = 1, innodb_lock_wait_timeout = 600, lock_wait_timeout = 600;"
 	}
+	return "SET max_execution_time = 900;"
+}
+
+// impatient opens a store whose sessions have the settings of [shortTimeout].
+func (h *home) impatient(address string) *mysql.Store {
+	settings := shortTimeout()
 	return h.closing(mysql.OpenRewriting(address, mysql.Config{}, func(text string) string { return settings + text }))
 }
 
-func TestLockedRowIsNamedDespiteAStatementLimit(t *testing.T) {
+func TestLockedRowIsNamedDespiteAStatementTimeout(t *testing.T) {
 	pace.Long(t)
 	h := newHome(t)
-	s := h.limited(h.url())
+	s := h.impatient(h.url())
 	h.ask("INSERT INTO leasehold_leases VALUES ('job', 'paused/1', '2020-01-01', '2020-01-01', '2020-01-02', NULL)")
 	kill := h.hold("BEGIN", "SELECT 1 FROM leasehold_leases WHERE name = 'job' LOCK IN SHARE MODE")
 	session := "session " + strings.TrimPrefix(kill, "KILL ") + " "
@@ -40,15 +45,15 @@ func TestLockedRowIsNamedDespiteAStatementLimit(t *testing.T) {
 	h.ask(kill)
 	h.await("SELECT COUNT(*) = 0 FROM information_schema.processlist WHERE id = " + strings.TrimPrefix(kill, "KILL "))
 	assert.NoError(t, s.CheckBlocked(t.Context(), "job"))
-	h.grant(h.open(), "job") // on a busy machine, a commit could exceed the limit
+	h.grant(h.open(), "job") // on a busy machine, a commit could reach the timeout
 }
 
-func TestLockedTableIsNamedDespiteAStatementLimit(t *testing.T) {
+func TestLockedTableIsNamedDespiteAStatementTimeout(t *testing.T) {
 	pace.Long(t)
 	h := newHome(t)
 	user, address := h.user("")
 	h.ask("REVOKE SELECT, INSERT, DELETE ON leasehold_leases_tokens FROM " + user)
-	s, reader := h.limited(h.url()), h.limited(address)
+	s, reader := h.impatient(h.url()), h.impatient(address)
 	h.hold("LOCK TABLES leasehold_leases WRITE")
 
 	_, err := s.Acquire(t.Context(), claim("job"))
@@ -57,25 +62,30 @@ func TestLockedTableIsNamedDespiteAStatementLimit(t *testing.T) {
 	assert.ErrorContains(t, reader.CheckBlocked(t.Context(), "job"), "the table is blocked")
 }
 
-func TestSlowStatementBlamesNoSession(t *testing.T) {
+func TestSlowScanBlamesNoSession(t *testing.T) {
 	pace.Long(t)
 	h := newHome(t)
+	s := h.closing(mysql.OpenRewriting(h.url(), mysql.Config{}, func(text string) string {
+		scansTheTable := strings.Contains(text, "l.name <> @name")
+		if scansTheTable {
+			return shortTimeout() + "SELECT 1, 1 FROM (SELECT 1 UNION SELECT 2) AS n WHERE SLEEP(600)"
+		}
+		return text
+	}))
+	assert.Regexp(t, "Error (1969|3024)", s.DiagnoseTransactions(t.Context()).Found)
+}
+
+func TestSlowGrantBlamesNoSession(t *testing.T) {
+	pace.Long(t)
 	if !mysqltest.MariaDB() {
-		t.Skip("MySQL does not limit writes")
+		t.Skip("MySQL's max_execution_time applies only to SELECT, so it cannot end a slow write")
 	}
 
-	// The grant, the probe for a table lock and the scan for locked rows are slow, but wait for nobody.
+	// The grant and the probe for a table lock are slow, but wait for nobody.
+	h := newHome(t)
 	h.ask("CREATE TRIGGER slow BEFORE INSERT ON leasehold_leases_tokens FOR EACH ROW DO SLEEP(600)")
-	s := h.closing(mysql.OpenRewriting(h.url(), mysql.Config{}, func(text string) string {
-		if strings.Contains(text, "l.name <> @name") {
-			text = "SELECT SLEEP(600) INTO @slept;" + text
-		}
-		return "SET max_statement_time = 1;" + text
-	}))
-
-	_, err := s.Acquire(t.Context(), claim("job"))
+	_, err := h.impatient(h.url()).Acquire(t.Context(), claim("job"))
 	require.ErrorIs(t, err, store.ErrUnavailable)
 	assert.ErrorContains(t, err, "1969")
 	assert.NotContains(t, err.Error(), "blocked")
-	assert.Contains(t, s.DiagnoseTransactions(t.Context()).Found, "1969")
 }
