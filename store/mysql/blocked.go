@@ -132,7 +132,11 @@ func (s *Store) findBlock(ctx context.Context, name string) (*servererr.BlockedE
 		return s.describeTableLock(ctx, "")
 	}
 
-	row, err := s.findLockedRow(ctx, name)
+	var row string
+	err := waitFully(func() (err error) {
+		row, err = s.findLockedRow(ctx, name)
+		return err
+	})
 	switch {
 	case name == "" && statementTimedOut(err): // the statement scans the table, so it may merely have been slow
 		return nil, err
@@ -141,20 +145,47 @@ func (s *Store) findBlock(ctx context.Context, name string) (*servererr.BlockedE
 	case row == "":
 		return nil, err
 	}
+	return s.findRowLock(ctx, row)
+}
 
-	// Every write locks its row for a moment, so wait for the row to see whether it stays locked.
+// findRowLock is a [servererr.BlockFinder] for the row of one name. Every write locks its row for a moment, so findRowLock
+// waits for the row to see whether it stays locked.
+func (s *Store) findRowLock(ctx context.Context, name string) (*servererr.BlockedError, error) {
 	const awaitRowSQL = "SET @name = %s; SELECT name, 1 FROM %s WHERE name = @name FOR UPDATE"
-	_, err = s.pairs(ctx, opBlocked, fmt.Sprintf(awaitRowSQL, literal(row), s.table))
+	err := s.await(ctx, fmt.Sprintf(awaitRowSQL, literal(name), s.table))
 	if gaveUp(err) {
-		return s.describeRowLock(ctx, row), nil
+		return s.describeRowLock(ctx, name), nil
 	}
 	return nil, err
 }
 
 // tableIsLocked reports whether another session is known to have locked the whole table. It never writes.
 func (s *Store) tableIsLocked(ctx context.Context) bool {
-	_, err := s.pairs(ctx, opBlocked, s.table.fill(awaitTablesSQL))
+	err := s.await(ctx, s.table.fill(awaitTablesSQL))
 	return gaveUp(err) || s.blocksCommits(ctx)
+}
+
+// await runs a statement that does nothing but wait for a lock.
+func (s *Store) await(ctx context.Context, statement string) error {
+	return waitFully(func() error {
+		_, err := s.pairs(ctx, opBlocked, statement)
+		return err
+	})
+}
+
+// lockWait is the lock timeout that sessionSQL sets.
+const lockWait = time.Second
+
+// waitFully calls wait, which waits for a lock. If the server's statement timeout ends that wait early, waitFully repeats it
+// until the lock timeout has passed. Otherwise a short transaction would count as a blocker.
+func waitFully(wait func() error) error {
+	began := time.Now()
+	for {
+		err := wait()
+		if !statementTimedOut(err) || time.Since(began) >= lockWait {
+			return err
+		}
+	}
 }
 
 // gaveUp reports whether a statement that does nothing but wait for a lock has run out of time.
@@ -174,10 +205,7 @@ func (s *Store) explainSlowAcquire(ctx context.Context, name string) (*servererr
 	if blocked := s.findTableLock(ctx); blocked != nil {
 		return blocked, nil
 	}
-	if row, err := s.findLockedRow(ctx, name); row == "" {
-		return nil, err
-	}
-	return s.describeRowLock(ctx, name), nil
+	return s.findRowLock(ctx, name)
 }
 
 // describeRowLock lists the sessions that may have locked the row of a name.

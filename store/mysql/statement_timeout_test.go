@@ -2,7 +2,9 @@ package mysql_test
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -60,6 +62,52 @@ func TestLockedTableIsNamedDespiteAStatementTimeout(t *testing.T) {
 	assert.ErrorContains(t, err, "the table is blocked")
 	assert.ErrorContains(t, s.CheckBlocked(t.Context(), "job"), "the table is blocked")
 	assert.ErrorContains(t, reader.CheckBlocked(t.Context(), "job"), "the table is blocked")
+}
+
+// The transaction ends between the first wait for its row and the second.
+func TestShortTransactionIsNoBlockerDespiteAStatementTimeout(t *testing.T) {
+	pace.Long(t)
+	h := newHome(t)
+	h.ask("INSERT INTO leasehold_leases VALUES ('job', 'paused/1', '2020-01-01', '2020-01-01', '2020-01-02', NULL)")
+	tx := h.lock("job")
+	brief, usual := "SET max_execution_time = 10;", "SET max_execution_time = 0;"
+	if mysqltest.MariaDB() {
+		brief, usual = "SET max_statement_time = 0.01;", "SET max_statement_time = 0;"
+	}
+
+	var waits atomic.Int32
+	s := h.closing(mysql.OpenRewriting(h.url(), mysql.Config{}, func(text string) string {
+		if !strings.HasSuffix(text, "WHERE name = @name FOR UPDATE") {
+			return usual + text
+		}
+		if waits.Add(1) == 1 {
+			return brief + text
+		}
+		assert.NoError(t, tx.Commit())
+		return usual + text
+	}))
+
+	began := time.Now()
+	err := s.CheckBlocked(t.Context(), "job")
+	if err != nil { // on a busy machine, the first wait alone can take that long
+		require.GreaterOrEqual(t, time.Since(began), time.Second, "the transaction gets the whole lock timeout: %v", err)
+		require.EqualValues(t, 1, waits.Load(), err)
+	}
+}
+
+func TestStatementTimeoutCostsNoConnection(t *testing.T) {
+	pace.Long(t)
+	h := newHome(t)
+	user, address := h.user("")
+	s := mysql.KeepSurplus(h.impatient(address))
+	require.NoError(t, s.CheckBlocked(t.Context(), "job"))
+	sessions := "SELECT id FROM information_schema.processlist WHERE user = '" + user + "' ORDER BY id"
+	first := strings.Fields(h.ask(sessions))[0]
+
+	h.ask("INSERT INTO leasehold_leases VALUES ('job', 'paused/1', '2020-01-01', '2020-01-01', '2020-01-02', NULL)")
+	h.lock("job")
+	require.ErrorContains(t, s.CheckBlocked(t.Context(), "job"), "is blocked")
+	assert.Contains(t, strings.Fields(h.ask(sessions)), first)
 }
 
 func TestSlowScanBlamesNoSession(t *testing.T) {
