@@ -1,13 +1,18 @@
 package postgres_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/tracelog"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -45,6 +50,7 @@ func TestClusterWhoseDefaultLevelIsSerializable(t *testing.T) {
 	t.Run("a write fails as at READ COMMITTED", c.writes)
 	t.Run("a diagnosis is true", c.diagnosis)
 	t.Run("other servers get the usual statements", c.otherServers)
+	t.Run("the application's tracer sees confirmations", c.tracer)
 	t.Run("the driver's own check fails", c.driverCheck)
 	t.Run("a promoted standby gets the usual statements", c.promotion)
 }
@@ -223,6 +229,31 @@ func (c strictCluster) otherServers(t *testing.T) {
 	assert.Positive(t, onStandby())
 }
 
+func (c strictCluster) tracer(t *testing.T) {
+	var confirmations atomic.Int32
+	cfg, err := pgxpool.ParseConfig(as(c.standby.DSN(), "strict"))
+	require.NoError(t, err)
+	cfg.ConnConfig.Tracer = &tracelog.TraceLog{
+		LogLevel: tracelog.LogLevelInfo,
+		Logger: tracelog.LoggerFunc(func(_ context.Context, level tracelog.LogLevel, event string, data map[string]any) {
+			succeeded := event == "BatchQuery" && level == tracelog.LogLevelInfo
+			if succeeded && strings.Contains(fmt.Sprint(data["sql"]), "l.expires") {
+				confirmations.Add(1)
+			}
+		}),
+	}
+	pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
+	require.NoError(t, err)
+	t.Cleanup(pool.Close)
+
+	s := open(t, c.primary.DSN(), postgres.Config{ReplicaPools: []*pgxpool.Pool{pool}})
+	for range 2 {
+		_, err = s.Confirm(t.Context(), []store.Lease{{Name: "job", Owner: "nobody"}})
+		require.NoError(t, err)
+	}
+	assert.EqualValues(t, 2, confirmations.Load())
+}
+
 // The application's pool runs the driver's check of target_session_attrs, which the store cannot change.
 func (c strictCluster) driverCheck(t *testing.T) {
 	get := func(dsn string) error {
@@ -232,11 +263,20 @@ func (c strictCluster) driverCheck(t *testing.T) {
 
 	withoutPrimary := func(role string) string { return verdict(t, get(c.dsn(role, "primary", c.standby))) }
 	assert.Equal(t, withoutPrimary("postgres"), withoutPrimary("strict"))
-	assert.Contains(t, verdict(t, get(c.dsn("strict", "standby", c.standby))), "its own connections with Open")
+	for _, target := range []string{"standby", "prefer-standby"} {
+		err := get(c.dsn("strict", target, c.standby))
+		assert.ErrorIs(t, err, store.ErrMisconfigured, target)
+		assert.ErrorContains(t, err, "its own connections with Open", target)
+	}
 
 	withoutTheRole := pgtest.Start(t)
 	err := get(c.dsn("strict", "standby", c.standby, withoutTheRole))
 	assert.ErrorContains(t, err, "the server has refused the login", "the error of another host still counts")
+
+	down := withoutTheRole
+	require.NoError(t, down.Stop())
+	assert.ErrorIs(t, get(c.dsn("strict", "standby", c.standby, down)), store.ErrMisconfigured)
+	assert.ErrorIs(t, get(c.dsn("strict", "prefer-standby", c.standby, down)), store.ErrUnavailable, "the primary can return")
 }
 
 func (c strictCluster) promotion(t *testing.T) {
