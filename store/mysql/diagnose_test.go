@@ -49,3 +49,19 @@ func TestDiagnoseWritesNothingOnAWritableReplicaThatHasStopped(t *testing.T) {
 	h.grant(s, "job")
 	assert.NotContains(t, fmt.Sprint(s.Diagnose(t.Context())), "not tried", "it is in use as a primary")
 }
+
+func TestDiagnoseNamesALaggingReplica(t *testing.T) {
+	pace.SkipUnlessExhaustive(t)
+	t.Parallel()
+	h := homeOn(t, mysqltest.Start(t))
+	replica := h.server.Replica(t, "")
+	require.NoError(t, replica.CatchUp(t.Context(), h.server))
+	resume, err := replica.Stall(t.Context())
+	require.NoError(t, err)
+	s := h.openAt(h.url(), mysql.Config{Replicas: []string{h.url(), mysqltest.URL(replica.Address(), h.database)}})
+
+	assert.Regexp(t, `replication lags by at least \S+ on `+replica.Address(), s.Diagnose(t.Context()))
+
+	require.NoError(t, resume())
+	assert.Equal(t, "0", h.ask("SELECT COUNT(*) FROM leasehold_leases"))
+}

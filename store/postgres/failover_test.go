@@ -41,6 +41,7 @@ func TestFailover(t *testing.T) {
 		return err == nil && until[0].Equal(l.Expires)
 	}, time.Minute, 10*time.Millisecond)
 	assert.Zero(t, until[1])
+	assert.Regexp(t, "all replicas confirm|replication lags", confirmed.Diagnose(t.Context())) // a busy machine can lag
 	for _, replicas := range [][]string{{a.DSN(), a.DSN()}, {a.DSN()}} {
 		_, err = open(t, a.DSN(), postgres.Config{Replicas: replicas}).Confirm(t.Context(), []store.Lease{l})
 		require.ErrorIs(t, err, store.ErrMisconfigured, "the standby was not asked")

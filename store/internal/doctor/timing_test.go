@@ -3,6 +3,7 @@ package doctor_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -120,8 +121,22 @@ func (r replicated) Confirm(ctx context.Context, leases []store.Lease) ([]time.T
 	return []time.Time{leases[0].Expires}, nil
 }
 
+// target returns a target whose replica has the address "b".
+func (r replicated) target() doctor.Target {
+	target := targetOf(r)
+	target.Behind = func(ctx context.Context, grant store.Lease) ([]string, error) {
+		shown, err := r.Confirm(ctx, []store.Lease{grant})
+		if err == nil && shown[0].IsZero() {
+			return []string{"b"}, nil
+		}
+		return nil, err
+	}
+	return target
+}
+
+func lags(context.Context) error { return nil }
+
 func TestTrialWaitsForReplicasAsLongAsAClient(t *testing.T) {
-	lags := func(context.Context) error { return nil }
 	fails := func(context.Context) error { return &store.UnavailableError{Err: errors.New("connection reset")} }
 	hangs := func(ctx context.Context) error {
 		<-ctx.Done()
@@ -133,8 +148,10 @@ func TestTrialWaitsForReplicasAsLongAsAClient(t *testing.T) {
 		behind func(context.Context) error
 		found  string
 	}{
-		"just in time":       {14 * time.Second, lags, "in time"},
-		"just too late":      {16 * time.Second, lags, "does not show it"},
+		"a short lag":        {950 * time.Millisecond, lags, "in time"},
+		"a noticeable lag":   {1050 * time.Millisecond, lags, "lags by at least 1s on b"},
+		"just in time":       {14 * time.Second, lags, "lags by at least 13.9s on b"},
+		"just too late":      {16 * time.Second, lags, "not confirmed within 15.3s: replication lags by at least 15."},
 		"fails for a moment": {time.Second, fails, "in time"},
 		"fails for good":     {time.Hour, fails, "connection reset"},
 		"hangs once":         {time.Second, hangs, "in time"},
@@ -142,7 +159,7 @@ func TestTrialWaitsForReplicasAsLongAsAClient(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			st := replicated{flawed{Store: memory.New()}, c.lag, c.behind}
-			f := targetOf(st).Run(t.Context())[1]
+			f := st.target().Run(t.Context())[1]
 			assert.Contains(t, f.Found, c.found, name)
 
 			locks, err := mutex.New(st, mutex.Config{})
@@ -155,6 +172,75 @@ func TestTrialWaitsForReplicasAsLongAsAClient(t *testing.T) {
 			assert.Equal(t, err != nil, f.Problem, "%s: %v", name, err)
 		})
 	}
+}
+
+func TestTrialThatRunsOutOfTimeStillReportsALag(t *testing.T) {
+	for limit, checks := range map[time.Duration][]string{
+		2 * time.Second:  {"grant", "locks"},
+		10 * time.Second: {"grant", "replication", "locks"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+
+			found := replicated{flawed{Store: memory.New()}, time.Hour, lags}.target().Run(ctx)
+
+			require.Len(t, found, len(checks))
+			for i, f := range found {
+				assert.Equal(t, checks[i], f.Check)
+				assert.Equal(t, f.Check == "replication", strings.HasSuffix(f.Found, " on b"), f)
+				assert.False(t, f.Problem, f)
+			}
+		})
+	}
+}
+
+// slowPrimary is a store whose grants begin late.
+type slowPrimary struct {
+	replicated
+	delay time.Duration
+}
+
+func (s slowPrimary) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
+	time.Sleep(s.delay)
+	return s.replicated.Acquire(ctx, c)
+}
+
+func TestTrialBlamesNoReplicaForASlowPrimary(t *testing.T) {
+	for delay, found := range map[time.Duration]string{
+		5 * time.Second:  "all replicas confirm a grant in time",
+		15 * time.Second: "a lock was not confirmed within 15.3s: the primary took 15s to grant it",
+		16 * time.Second: "a lock was not confirmed within 15.3s: the primary took 16s to grant it",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			st := replicated{flawed{Store: memory.New()}, 500 * time.Millisecond, lags}
+			target := st.target()
+			target.Store = slowPrimary{st, delay}
+
+			f := target.Run(t.Context())[1]
+
+			assert.Equal(t, found, f.Found)
+			assert.Equal(t, delay >= 15*time.Second, f.Problem)
+			assert.NotContains(t, f.Remedy, "each replica")
+		})
+	}
+}
+
+// The first check fails, and the timeout interrupts the last one.
+func TestTrialBlamesNoReplicaForAPassingError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		behind := func(ctx context.Context) error {
+			if time.Since(began) == 0 || !backoff.Sleep(ctx, 2*time.Second) {
+				return &store.UnavailableError{Err: errors.New("replica a: connection reset")}
+			}
+			return nil
+		}
+
+		f := replicated{flawed{Store: memory.New()}, time.Hour, behind}.target().Run(t.Context())[1]
+
+		assert.Regexp(t, `within 15.3s: replication lags by at least \S+ on b$`, f.Found)
+	})
 }
 
 // stuck is a store whose grants hang in their commit. Like the SQL stores, it does not cancel them.
