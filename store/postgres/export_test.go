@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -114,3 +115,9 @@ func Channel(s *Store) string { return s.channel }
 
 // Encryption returns what Diagnose finds out about the encryption.
 func Encryption(t *testing.T, s *Store) string { return s.pool.encryption(t.Context())[0].Found }
+
+// ReadExpiry sends the statement of a confirmation to the store's own server.
+func ReadExpiry(ctx context.Context, s *Store, c store.Claim) (time.Time, error) {
+	seen, err := node{s.pool, s.sql.readExpiries}.ReadExpiries(ctx, []store.Lease{{Name: c.Name, Owner: c.Owner}}, true)
+	return seen.Expires[0], err
+}
