@@ -1,7 +1,9 @@
 package mysql_test
 
 import (
+	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -29,6 +31,12 @@ func (h *home) impatient(address string) *mysql.Store {
 	settings := shortTimeout()
 	return h.closing(mysql.OpenRewriting(address, mysql.Config{}, func(text string) string { return settings + text }))
 }
+
+// signalTimeout fails at once with the error of a statement timeout. The store accepts MariaDB's number from any server.
+const signalTimeout = "SIGNAL SQLSTATE '70100' SET MYSQL_ERRNO = 1969;"
+
+// awaitsRow reports whether a batch is the query that finds out whether a row stays locked.
+func awaitsRow(text string) bool { return strings.HasSuffix(text, "WHERE name = @name FOR UPDATE") }
 
 func TestLockedRowIsNamedDespiteAStatementTimeout(t *testing.T) {
 	pace.Long(t)
@@ -58,8 +66,14 @@ func TestLockedTableIsNamedDespiteAStatementTimeout(t *testing.T) {
 	s, reader := h.impatient(h.url()), h.impatient(address)
 	h.hold("LOCK TABLES leasehold_leases WRITE")
 
-	_, err := s.Acquire(t.Context(), claim("job"))
-	assert.ErrorContains(t, err, "the table is blocked")
+	var callers sync.WaitGroup
+	for _, name := range []string{"job", "other"} {
+		callers.Go(func() {
+			_, err := s.Acquire(t.Context(), claim(name))
+			assert.ErrorContains(t, err, "the table is blocked")
+		})
+	}
+	callers.Wait()
 	assert.ErrorContains(t, s.CheckBlocked(t.Context(), "job"), "the table is blocked")
 	assert.ErrorContains(t, reader.CheckBlocked(t.Context(), "job"), "the table is blocked")
 }
@@ -77,7 +91,7 @@ func TestShortTransactionIsNoBlockerDespiteAStatementTimeout(t *testing.T) {
 
 	var waits atomic.Int32
 	s := h.closing(mysql.OpenRewriting(h.url(), mysql.Config{}, func(text string) string {
-		if !strings.HasSuffix(text, "WHERE name = @name FOR UPDATE") {
+		if !awaitsRow(text) {
 			return usual + text
 		}
 		if waits.Add(1) == 1 {
@@ -92,7 +106,67 @@ func TestShortTransactionIsNoBlockerDespiteAStatementTimeout(t *testing.T) {
 	if err != nil { // on a busy machine, the first wait alone can take that long
 		require.GreaterOrEqual(t, time.Since(began), time.Second, "the transaction gets the whole lock timeout: %v", err)
 		require.EqualValues(t, 1, waits.Load(), err)
+		return
 	}
+	assert.EqualValues(t, 2, waits.Load(), "the wait is repeated after the statement timeout")
+}
+
+func TestStatementTimeoutRollsBackBeforeTheConnectionIsKept(t *testing.T) {
+	h := newHome(t)
+	user, address := h.user("")
+	var interrupt atomic.Bool
+	s := h.closing(mysql.OpenRewriting(address, mysql.Config{MaxConns: 1}, func(text string) string {
+		if interrupt.Load() { // the server must not roll back by itself, as it does after a second
+			return strings.Replace(text, "\nCOMMIT;", "SET wait_timeout = 600;"+signalTimeout, 1)
+		}
+		return text
+	}))
+	held, _ := h.grant(s, "job")
+	s.Settle()
+	session := "SELECT id FROM information_schema.processlist WHERE user = '" + user + "'"
+	before := h.ask(session)
+
+	interrupt.Store(true)
+	require.ErrorContains(t, one(s.Release(t.Context(), []store.Claim{held})), "1969")
+	interrupt.Store(false)
+
+	assert.Equal(t, "job", h.ask("SELECT name FROM leasehold_leases FOR UPDATE SKIP LOCKED"), "the row is not locked")
+	assert.NoError(t, one(s.Renew(t.Context(), []store.Claim{held})), "the next transaction does not commit the release")
+	assert.Equal(t, before, h.ask(session))
+}
+
+// All grants time out. The first query for a row lock is held back until all other callers have returned.
+func TestCallersShareTheSearchForABlockerAfterAStatementTimeout(t *testing.T) {
+	h := newHome(t)
+	othersReturned := make(chan struct{})
+	var queries atomic.Int32
+	s := h.closing(mysql.OpenRewriting(h.url(), mysql.Config{}, func(text string) string {
+		if isGrant := strings.Contains(text, "@chosen"); isGrant {
+			return signalTimeout
+		}
+		if awaitsRow(text) && queries.Add(1) == 1 {
+			<-othersReturned
+		}
+		return text
+	}))
+	acquire := func(name string) error {
+		_, err := s.Acquire(t.Context(), claim(name))
+		return err
+	}
+
+	first := later(func() error { return acquire("first") })
+	require.Eventually(t, func() bool { return queries.Load() == 1 }, time.Minute, time.Millisecond)
+	var others sync.WaitGroup
+	for i := range 50 {
+		others.Go(func() { assert.ErrorContains(t, acquire(fmt.Sprint("job ", i)), "1969") })
+	}
+	others.Wait()
+	close(othersReturned)
+	assert.ErrorContains(t, <-first, "1969")
+	assert.EqualValues(t, 1, queries.Load())
+
+	assert.ErrorContains(t, acquire("later"), "1969")
+	assert.EqualValues(t, 2, queries.Load(), "a later caller searches again")
 }
 
 func TestStatementTimeoutCostsNoConnection(t *testing.T) {
