@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"time"
+
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 )
 
 // reasons explains the settings, with the numbers that they come from.
@@ -28,8 +30,8 @@ func reasons(a Advice, m Measured, g Goals) []Reason {
 		}, {
 			Setting: "Renew",
 			Value:   text(c.Renew),
-			Why: fmt.Sprintf("%v are left when a renewal is sent: time for three attempts of %v",
-				text(silence), text(silence/3)),
+			Why: fmt.Sprintf("%v are left when a renewal is sent: time for at least three attempts of %v",
+				text(silence), text(min(silence/3, limits.MaxCall))),
 			Worst: fmt.Sprintf("a holder learns of a broken lock after %v", text(c.Renew*11/10+2*m.Answer)),
 		}, {
 			Setting: "Margin",

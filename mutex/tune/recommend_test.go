@@ -36,6 +36,17 @@ func ExampleRecommend() {
 	// connections 48
 }
 
+func TestReasonHasTheTimeoutOfARenewal(t *testing.T) {
+	for outage, attempts := range map[time.Duration]string{
+		10 * time.Second: "three attempts of 5.2s",
+		30 * time.Second: "three attempts of 10s",
+	} {
+		advice, err := tune.Recommend(tune.Measured{Answer: time.Millisecond}, tune.Goals{Outage: outage})
+		require.NoError(t, err)
+		require.Contains(t, advice.Reasons[1].Why, attempts)
+	}
+}
+
 // TestEveryAdviceCanBeUsed tries thousands of stores and goals. If the goals contradict each other, those that the
 // error suggests must work.
 func TestEveryAdviceCanBeUsed(t *testing.T) {

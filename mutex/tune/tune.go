@@ -139,8 +139,8 @@ func solve(m Measured, g Goals) (Advice, bool) {
 	slow := 2 * (m.Answer + m.Lag)
 
 	// In the worst case, the outage starts just when a renewal is sent. The rest of the trust window is divided into
-	// three attempts of equal length. Attempts during the outage can be lost on dead connections, so the last attempt
-	// must begin after the outage, and must have enough time for a slow response.
+	// three attempts of equal length, or more if they would exceed limits.MaxCall. Attempts during the outage can be lost
+	// on dead connections, so the last attempt must begin after the outage, and must have enough time for a slow response.
 	silence := max(g.Outage*3/2+3*slow+pauses, leastSilence)
 
 	// A waiter's request may be in flight when the row expires, and still be refused, so a takeover can need two
