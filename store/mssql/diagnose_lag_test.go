@@ -91,6 +91,13 @@ func TestDiagnoseNamesALaggingReplica(t *testing.T) {
 		assert.True(t, f.Problem)
 	})
 
+	bubble(t, "a node that has caught up is not blamed for one that fails", func(t *testing.T) {
+		g := newThreeNodes(t)
+		g.SetLag("c", 2550*time.Millisecond)
+		time.AfterFunc(550*time.Millisecond, func() { g.Down("b") })
+		assert.Contains(t, g.replication(t).Found, "not confirmed within 15.3s: replica b: ")
+	})
+
 	bubble(t, "a distant primary gets no node blamed", func(t *testing.T) {
 		g := newThreeNodes(t)
 		g.SetLag("c", 50*time.Millisecond)

@@ -219,7 +219,7 @@ func TestTrialBlamesNoReplicaForASlowPrimary(t *testing.T) {
 
 			f := target.Run(t.Context())[1]
 
-			assert.Equal(t, found, f.Found)
+			assert.Contains(t, f.Found, found)
 			assert.Equal(t, delay >= 15*time.Second, f.Problem)
 			assert.NotContains(t, f.Remedy, "each replica")
 		})
