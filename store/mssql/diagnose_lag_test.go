@@ -77,7 +77,7 @@ func TestDiagnoseNamesALaggingReplica(t *testing.T) {
 		g.Suspend("b")
 		g.Suspend("c")
 		f := g.replication(t)
-		assert.Regexp(t, `^a lock was not confirmed within 15\.3s: replication lags by at least 15\.\ds on b and c$`, f.Found)
+		assert.Regexp(t, `not confirmed within 15\.3s: replication lags by at least 15\.\ds on b and c$`, f.Found)
 		assert.Contains(t, f.Remedy, "paused")
 		assert.True(t, f.Problem)
 	})

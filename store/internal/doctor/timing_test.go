@@ -209,8 +209,8 @@ func (s slowPrimary) Acquire(ctx context.Context, c store.Claim) (store.Lease, e
 func TestTrialBlamesNoReplicaForASlowPrimary(t *testing.T) {
 	for delay, found := range map[time.Duration]string{
 		5 * time.Second:  "all replicas confirm a grant in time",
-		15 * time.Second: "a lock was not confirmed within 15.3s: the primary took 15s to grant it",
-		16 * time.Second: "a lock was not confirmed within 15.3s: the primary took 16s to grant it",
+		15 * time.Second: "granted in 15s, but not confirmed within 15.3s: too little time was left",
+		16 * time.Second: "granted in 16s, but not confirmed within 15.3s: too little time was left",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			st := replicated{flawed{Store: memory.New()}, 500 * time.Millisecond, lags}
