@@ -205,6 +205,19 @@ func TestGrantAfterAConflictAtTheCommit(t *testing.T) {
 		})
 	}
 
+	t.Run("a duplicate key in the second attempt is retried too", func(t *testing.T) {
+		exec(t, c.dsn, "SET search_path = "+quote(c.cfg.Schema)+`;
+			CREATE SEQUENCE attempts;
+			CREATE FUNCTION duplicate() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE unique_violation; END';
+			CREATE TRIGGER duplicate AFTER INSERT ON accesses
+				WHEN (current_setting('transaction_isolation') = 'read committed' AND nextval('attempts') = 1)
+				EXECUTE FUNCTION duplicate()`)
+
+		_, err := c.open(t, 1, func() {}).Acquire(t.Context(), claim(t.Name(), time.Hour))
+		assert.NoError(t, err)
+		assert.Greater(t, begin(t, c.home).count("SELECT last_value FROM "+quote(c.cfg.Schema, "attempts")), 1)
+	})
+
 	t.Run("the retries have a limit", func(t *testing.T) {
 		exec(t, c.dsn, "SET search_path = "+quote(c.cfg.Schema)+`;
 			CREATE CONSTRAINT TRIGGER always AFTER INSERT ON accesses INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION conflict()`)
