@@ -139,10 +139,13 @@ func TestStatementTimeoutRollsBackBeforeTheConnectionIsKept(t *testing.T) {
 func TestCallersShareTheSearchForABlockerAfterAStatementTimeout(t *testing.T) {
 	h := newHome(t)
 	othersReturned := make(chan struct{})
-	var queries atomic.Int32
+	var probes, queries atomic.Int32
 	s := h.closing(mysql.OpenRewriting(h.url(), mysql.Config{}, func(text string) string {
 		if isGrant := strings.Contains(text, "@chosen"); isGrant {
 			return signalTimeout
+		}
+		if probesTable := strings.Contains(text, "WHERE FALSE;"); probesTable {
+			probes.Add(1)
 		}
 		if awaitsRow(text) && queries.Add(1) == 1 {
 			<-othersReturned
@@ -163,10 +166,12 @@ func TestCallersShareTheSearchForABlockerAfterAStatementTimeout(t *testing.T) {
 	others.Wait()
 	close(othersReturned)
 	assert.ErrorContains(t, <-first, "1969")
+	assert.EqualValues(t, 1, probes.Load())
 	assert.EqualValues(t, 1, queries.Load())
 
 	assert.ErrorContains(t, acquire("later"), "1969")
-	assert.EqualValues(t, 2, queries.Load(), "a later caller searches again")
+	assert.EqualValues(t, 2, probes.Load(), "a later caller searches again")
+	assert.EqualValues(t, 2, queries.Load())
 }
 
 func TestStatementTimeoutCostsNoConnection(t *testing.T) {
