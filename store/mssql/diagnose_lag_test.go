@@ -91,6 +91,17 @@ func TestDiagnoseNamesALaggingReplica(t *testing.T) {
 		assert.True(t, f.Problem)
 	})
 
+	bubble(t, "a node that hangs does not hide one that is suspended", func(t *testing.T) {
+		g := newThreeNodes(t)
+		g.Suspend("c")
+		time.AfterFunc(2550*time.Millisecond, func() {
+			g.Node("b").Wire.Inject(tds.Fault{Place: tds.AtRequest, Effect: tds.Silence()})
+		})
+		f := g.replication(t)
+		assert.Regexp(t, `lags by at least \S+ on c; .*timed out`, f.Found)
+		assert.True(t, f.Problem)
+	})
+
 	bubble(t, "a node that has caught up is not blamed for one that fails", func(t *testing.T) {
 		g := newThreeNodes(t)
 		g.SetLag("c", 2550*time.Millisecond)
