@@ -98,8 +98,17 @@ func TestDiagnoseNamesALaggingReplica(t *testing.T) {
 			g.Node("b").Wire.Inject(tds.Fault{Place: tds.AtRequest, Effect: tds.Silence()})
 		})
 		f := g.replication(t)
-		assert.Regexp(t, `lags by at least \S+ on c; .*timed out`, f.Found)
+		assert.Regexp(t, `lags by at least \S+ on c; a later check got no response: .*timed out`, f.Found)
 		assert.True(t, f.Problem)
+	})
+
+	bubble(t, "a node that hangs before a lag is noticeable gets no other blamed", func(t *testing.T) {
+		g := newThreeNodes(t)
+		g.SetLag("c", 750*time.Millisecond)
+		time.AfterFunc(550*time.Millisecond, func() {
+			g.Node("b").Wire.Inject(tds.Fault{Place: tds.AtRequest, Effect: tds.Silence()})
+		})
+		assert.Contains(t, g.replication(t).Found, "within 15.3s: store unavailable: confirm: timed out")
 	})
 
 	bubble(t, "a node that has caught up is not blamed for one that fails", func(t *testing.T) {
