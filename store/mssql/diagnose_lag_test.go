@@ -104,8 +104,8 @@ func TestDiagnoseNamesALaggingReplica(t *testing.T) {
 
 	bubble(t, "a node that hangs before a lag is noticeable gets no other blamed", func(t *testing.T) {
 		g := newThreeNodes(t)
-		g.SetLag("c", 750*time.Millisecond)
-		time.AfterFunc(550*time.Millisecond, func() {
+		g.SetLag("c", 950*time.Millisecond)
+		time.AfterFunc(850*time.Millisecond, func() {
 			g.Node("b").Wire.Inject(tds.Fault{Place: tds.AtRequest, Effect: tds.Silence()})
 		})
 		assert.Contains(t, g.replication(t).Found, "within 15.3s: store unavailable: confirm: timed out")
