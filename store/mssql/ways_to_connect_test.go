@@ -113,7 +113,7 @@ func (r route) named(driverName string) func(string) (*sql.DB, error) {
 		if err != nil {
 			return nil, err
 		}
-		return sql.OpenDB(connector), nil
+		return sql.OpenDB(unsharedConnector{connector, dsn}), nil
 	}
 }
 
@@ -122,7 +122,7 @@ func (r route) wrapped(dsn string) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	return sql.OpenDB(hidingConnector{connector}), nil
+	return sql.OpenDB(hidingConnector{unsharedConnector{connector, dsn}}), nil
 }
 
 // connector returns a connector of the driver that is registered under a name.
@@ -140,6 +140,23 @@ func (r route) connector(driverName, dsn string) (*mssqldb.Connector, error) {
 	connector := opened.(*mssqldb.Connector)
 	connector.Dialer = r.network
 	return connector, nil
+}
+
+// unsharedConnector gives each login of the application's pool its own TLS configuration. With encrypt=strict, the driver
+// writes to that configuration, so concurrent logins would race. The store prevents this only in its own pools.
+type unsharedConnector struct {
+	*mssqldb.Connector
+	dsn string
+}
+
+func (c unsharedConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	opened, err := c.Driver().(*mssqldb.Driver).OpenConnector(c.dsn)
+	if err != nil {
+		return nil, err
+	}
+	connector := opened.(*mssqldb.Connector)
+	connector.Dialer = c.Dialer
+	return connector.Connect(ctx)
 }
 
 // hidingConnector hides the driver's CheckNamedValue, as some tracing libraries do. database/sql then converts each
