@@ -12,6 +12,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -82,6 +83,18 @@ func TestDiagnoseNamesALaggingReplica(t *testing.T) {
 		assert.True(t, f.Problem)
 	})
 
+	bubble(t, "a distant primary gets no node blamed", func(t *testing.T) {
+		g := newThreeNodes(t)
+		g.SetLag("c", 50*time.Millisecond)
+		g.Node("a").Wire.Inject(tds.Fault{Place: tds.AtRequest, Effect: tds.Delay(1200 * time.Millisecond)})
+		healthy := store.Finding{Check: "replication", Found: "all replicas confirm a grant in time"}
+		assert.Equal(t, healthy, g.replication(t))
+	})
+}
+
+func TestDiagnoseOfALagWhileAnotherReplicaFails(t *testing.T) {
+	pace.SkipUnlessExhaustive(t)
+	t.Parallel()
 	bubble(t, "a node that fails does not hide one that is suspended", func(t *testing.T) {
 		g := newThreeNodes(t)
 		g.Suspend("c")
@@ -116,13 +129,5 @@ func TestDiagnoseNamesALaggingReplica(t *testing.T) {
 		g.SetLag("c", 2550*time.Millisecond)
 		time.AfterFunc(550*time.Millisecond, func() { g.Down("b") })
 		assert.Contains(t, g.replication(t).Found, "not confirmed within 15.3s: replica b: ")
-	})
-
-	bubble(t, "a distant primary gets no node blamed", func(t *testing.T) {
-		g := newThreeNodes(t)
-		g.SetLag("c", 50*time.Millisecond)
-		g.Node("a").Wire.Inject(tds.Fault{Place: tds.AtRequest, Effect: tds.Delay(1200 * time.Millisecond)})
-		healthy := store.Finding{Check: "replication", Found: "all replicas confirm a grant in time"}
-		assert.Equal(t, healthy, g.replication(t))
 	})
 }
