@@ -124,6 +124,22 @@ func TestDiagnoseOfALagWhileAnotherReplicaFails(t *testing.T) {
 		assert.Contains(t, g.replication(t).Found, "within 15.3s: store unavailable: confirm: timed out")
 	})
 
+	bubble(t, "a node that has recovered is not blamed for one that hangs", func(t *testing.T) {
+		for _, lag := range []time.Duration{0, 2 * time.Second} { // before and after the lag is noticeable
+			g := newThreeNodes(t)
+			g.Suspend("c")
+			time.AfterFunc(lag+250*time.Millisecond, func() { g.Down("b") })
+			time.AfterFunc(lag+650*time.Millisecond, func() {
+				g.Up("b")
+				g.Node("c").Wire.Inject(tds.Fault{Place: tds.AtRequest, Effect: tds.Silence()})
+			})
+			f := g.replication(t)
+			assert.Contains(t, f.Found, "timed out")
+			assert.NotContains(t, f.Found, "replica b")
+			assert.True(t, f.Problem)
+		}
+	})
+
 	bubble(t, "a node that has caught up is not blamed for one that fails", func(t *testing.T) {
 		g := newThreeNodes(t)
 		g.SetLag("c", 2550*time.Millisecond)
