@@ -65,6 +65,37 @@ func TestEnsureSchema(t *testing.T) {
 	})
 }
 
+func TestRoleThatMayCreateTablesButNoSchemas(t *testing.T) {
+	t.Parallel()
+	dsn := pgtest.Shared(t)
+	role := newRole(t, dsn, "")
+	limited := as(dsn, role)
+
+	schema := role + `'s "Schema" \ $$` // the script has this name both as an identifier and in a literal
+	exec(t, dsn, "CREATE SCHEMA "+quote(schema))
+	t.Cleanup(func() { exec(t, dsn, "DROP SCHEMA "+quote(schema)+" CASCADE") })
+	exec(t, dsn, "GRANT USAGE, CREATE ON SCHEMA "+quote(schema)+" TO "+quote(role))
+
+	t.Run("the script", func(t *testing.T) {
+		cfg := postgres.Config{Schema: schema, Table: "printed"}
+		script, err := postgres.Schema(cfg)
+		require.NoError(t, err)
+		exec(t, limited, script)
+		exec(t, limited, script)
+
+		_, err = open(t, limited, cfg).Acquire(t.Context(), claim("job", time.Minute))
+		assert.NoError(t, err)
+	})
+
+	t.Run("EnsureSchema", func(t *testing.T) {
+		s := open(t, limited, postgres.Config{Schema: schema, Table: "ensured"})
+		require.NoError(t, s.EnsureSchema(t.Context()))
+
+		_, err := s.Acquire(t.Context(), claim("job", time.Minute))
+		assert.NoError(t, err)
+	})
+}
+
 func TestEnsureSchemaAdvancesTheTokens(t *testing.T) {
 	t.Parallel()
 	dsn := pgtest.Shared(t)
