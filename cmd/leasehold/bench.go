@@ -38,9 +38,12 @@ recommended only if the default is too low.
 bench uses temporary lock names, and removes them even if you interrupt it. It
 keeps the database busy, so avoid times when other work must not slow down.
 Apart from that, run it under the usual load, because the recommendations are
-based on the slowest responses.`,
-		Example: `  leasehold bench --outage 30s                 # survive failovers of 30 s
-  leasehold bench --takeover 15s --outage 5s   # take over 15 s after a crash
+based on the slowest responses.
+
+The first example asks for locks that survive failovers of 30 s, and the second
+for a takeover within 15 s of a crash.`,
+		Example: `  leasehold bench --outage 30s
+  leasehold bench --takeover 15s --outage 5s
   leasehold bench --json | jq .recommended.ttl_seconds`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
