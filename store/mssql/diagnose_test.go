@@ -211,6 +211,13 @@ func TestDiagnoseChecksTheReplicas(t *testing.T) {
 	})
 }
 
+func TestDiagnosePromisesASafeFailoverOnlyToListedNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, s := confirming(t)
+		assert.Contains(t, findings(t, s)["topology"].Found, "a failover to a listed node loses none")
+	})
+}
+
 func TestDiagnoseWarnsOfAGroupWithoutReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		assert.Empty(t, findings(t, ready(t, server(t)))["replicas"].Remedy)

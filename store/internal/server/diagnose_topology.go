@@ -91,7 +91,7 @@ func (s *Server) describeTopology(ctx context.Context, q *Quorum, standby bool) 
 		replicas.Found = "none are named: with them, any node that is down would stop all locks"
 	case named:
 		topology.Found = "a primary with replicas that confirm each lock: " +
-			"a failover loses none, but a node that is down stops all locks"
+			"a failover to a listed node loses none, but a listed node that is down stops all locks"
 	case how != "" || standby:
 		topology.Found = "a primary with replicas that may be behind: " +
 			"a failover can lose locks, and let two processes hold one"
