@@ -18,7 +18,13 @@ func TestSharedFileSystemWorksAndWarns(t *testing.T) {
 	require.NoError(t, unix.Statfs(path, &here))
 	known := maps.Clone(fileSystems)
 	defer func() { fileSystems = known }()
-	for says, kind := range map[string]uint32{"NFS": unix.NFS_SUPER_MAGIC, "Lustre": 0x0bd00bd0, "cannot tell": unix.FUSE_SUPER_MAGIC, "gVisor": unix.V9FS_MAGIC} {
+	for says, kind := range map[string]uint32{
+		"NFS":            unix.NFS_SUPER_MAGIC,
+		"Lustre":         0x0bd00bd0,
+		"cannot tell":    unix.FUSE_SUPER_MAGIC,
+		"gVisor":         unix.V9FS_MAGIC,
+		"Docker Desktop": 0x6a656a63,
+	} {
 		t.Run(says, func(t *testing.T) {
 			fileSystems[uint32(here.Type)] = known[kind]
 			grant(t, openStore(t, path, systemClock()), claim(says, time.Hour))

@@ -13,7 +13,9 @@
 //
 // On Linux and macOS, leases expire by the boot clock, which counts from the start of the machine and includes the time
 // that it was suspended. Setting the system time therefore does not affect them. The wall clock is used only for leases
-// that were written before the last reboot or on another machine.
+// that were written before the last reboot, on another machine, or in another time namespace. Since version 29.5,
+// Docker gives each container its own time namespace, so setting the system time forward can let one container take
+// over another's lease early.
 //
 // On other systems the wall clock is used for all leases. Setting it forward ends leases early, and setting it back
 // makes them last longer. The same applies if a sandbox hides the boot ID, as systemd's ProcSubset=pid does, and
@@ -29,6 +31,9 @@
 //
 // Keep the file on a local disk, because SQLite's locks and shared memory do not work across machines. A network file
 // system is safe as long as only one machine uses the file, so Open accepts it, but [Store.Advice] warns.
+//
+// Containers must share all three files, so mount their directory. Open accepts a file that is mounted alone, but Advice
+// warns about it on Linux 5.8 and later, unless a sandbox refuses the statx system call.
 //
 // Do not copy, move or delete any of the three files while a program has them open. One program could then use the old
 // file and another the new one, and they would not see each other's leases. Windows prevents this. On other systems,

@@ -23,7 +23,7 @@ func bootID() string {
 }
 
 // fileSystems lists the file systems that may not be local, by the type that statfs reports. The numbers that have no
-// name in package unix are those that GNU coreutils lists for stat.
+// name in package unix are those that GNU coreutils lists for stat, except for Docker Desktop's.
 var fileSystems = map[uint32]fileSystem{
 	unix.NFS_SUPER_MAGIC:   {"NFS", remote},
 	unix.SMB_SUPER_MAGIC:   {"SMB", remote},
@@ -48,6 +48,7 @@ var fileSystems = map[uint32]fileSystem{
 	unix.FUSE_SUPER_MAGIC: {"FUSE, as with sshfs, GlusterFS, JuiceFS or a bucket", unknown},
 	unix.V9FS_MAGIC:       {"9p, which gVisor also reports for local files", unknown},
 	0xa501fcf5:            {"VxFS", unknown},
+	0x6a656a63:            {"a shared folder of Docker Desktop", unknown},
 }
 
 // diskOf describes the disk of a file. ok is false if the system does not say.
@@ -56,7 +57,20 @@ func diskOf(path string) (d disk, ok bool) {
 	if err := unix.Statfs(path, &s); err != nil {
 		return d, false
 	}
-	return disk{fileSystems[uint32(s.Type)], s.Bavail * uint64(s.Bsize)}, true
+	d.fileSystem = fileSystems[uint32(s.Type)]
+	d.free = s.Bavail * uint64(s.Bsize)
+	d.fileIsMounted = isMountPoint(path)
+	return d, true
+}
+
+// isMountPoint reports whether path is the root of a mount. Like SQLite, it follows symbolic links. It returns false
+// before Linux 5.8, and if a sandbox refuses statx.
+func isMountPoint(path string) bool {
+	var s unix.Statx_t
+	if err := unix.Statx(unix.AT_FDCWD, path, 0, 0, &s); err != nil {
+		return false
+	}
+	return s.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0
 }
 
 // accessible returns an error if this user no longer has permission to read and write the file. SQLite would not
