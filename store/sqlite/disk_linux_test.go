@@ -36,3 +36,9 @@ func TestSharedFileSystemWorksAndWarns(t *testing.T) {
 	fileSystems[uint32(here.Type)] = known[unix.EXT4_SUPER_MAGIC]
 	assert.NotContains(t, s.Advice(), "file system")
 }
+
+func TestDiskReportsItsFreeSpace(t *testing.T) {
+	d, ok := diskOf(t.TempDir())
+	require.True(t, ok)
+	assert.Positive(t, d.free)
+}

@@ -79,9 +79,9 @@ func linkTo(t *testing.T, target string) string {
 	return path
 }
 
-// failedChecks returns the names of the checks for which Diagnose reports a problem.
+// failedChecks returns the names of the checks for which the diagnosis reports a problem.
 func failedChecks(t *testing.T, s *Store) (checks []string) {
-	for _, f := range s.Diagnose(t.Context()) {
+	for _, f := range s.DiagnoseReadOnly(t.Context()) {
 		if f.Problem {
 			checks = append(checks, f.Check)
 		}
