@@ -2,6 +2,7 @@ package postgres_test
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/store"
@@ -51,6 +53,14 @@ func TestEnsureSchema(t *testing.T) {
 		assert.Contains(t, finding(t, open(t, dsn, cfg), "table").Found, "does not exist")
 	})
 
+	t.Run("Liquibase does not split the script", func(t *testing.T) {
+		t.Parallel()
+		script, err := postgres.Schema(postgres.Config{})
+		require.NoError(t, err)
+		keywords := regexp.MustCompile(`(?i)\b(BEGIN|END)\b`).FindAllString(script, -1)
+		assert.Equal(t, []string{"BEGIN", "END"}, keywords, "Liquibase takes any END for the end of the block")
+	})
+
 	t.Run("the script of Grants may run several times at once", func(t *testing.T) {
 		t.Parallel()
 		cfg := newTable(t, dsn)
@@ -63,6 +73,38 @@ func TestEnsureSchema(t *testing.T) {
 		}
 		all.Wait()
 	})
+}
+
+// A new session has to read the catalogs to run the script, which also refreshes its catalog cache. So only a session
+// that has run the script before can miss a schema that was created while it waited.
+func TestEnsureSchemaSeesASchemaThatIsCreatedWhileItWaits(t *testing.T) {
+	t.Parallel()
+	server := pgtest.Start(t) // On the shared server, other tests would wait for the rival too.
+	for _, route := range []string{"direct", "PgBouncer"} {
+		t.Run(route, func(t *testing.T) {
+			dsn := server.DSN()
+			if route == "PgBouncer" {
+				dsn = server.Bouncer(t, "default_pool_size = 1")
+			}
+			cfg := newTable(t, server.DSN())
+			script, err := postgres.Schema(cfg)
+			require.NoError(t, err)
+
+			s := ready(t, dsn, cfg)
+			exec(t, server.DSN(), "DROP SCHEMA "+quote(cfg.Schema)+" CASCADE")
+			rival := begin(t, home{server.DSN(), cfg})
+			rival.exec(script)
+
+			var call errgroup.Group
+			call.Go(func() error { return s.EnsureSchema(t.Context()) })
+			rival.blocked(server.DSN())
+			rival.exec("COMMIT")
+			require.NoError(t, call.Wait())
+
+			_, err = s.Acquire(t.Context(), claim("job", time.Minute))
+			assert.NoError(t, err)
+		})
+	}
 }
 
 func TestRoleThatMayCreateTablesButNoSchemas(t *testing.T) {
