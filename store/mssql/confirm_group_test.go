@@ -3,6 +3,7 @@ package mssql_test
 import (
 	"database/sql"
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -162,6 +163,34 @@ func TestConfirmIsNotMisledByASecondPrimary(t *testing.T) {
 			confirmed, err := confirmOne(t, st, lease)
 			return err == nil && confirmed.Equal(lease.Expires)
 		}, 5*time.Second, 10*time.Millisecond, "each node responds in its new role")
+	})
+}
+
+// The simulator routes read intent only at the listener, so the listener stands in for a primary that does so itself.
+func TestReadOnlyRoutingIsNamedWithItsRemedy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g, direct := confirming(t)
+		lease := grant(t, direct, claim("job", time.Minute))
+		require.NoError(t, g.WaitApplied(t.Context(), "b"))
+		open := func(parameters ...string) *mssql.Store {
+			st, err := mssql.OpenSim(g.DSN(), mssql.Config{Replicas: []string{g.DSN(parameters...), g.NodeDSN("b", parameters...)}})
+			require.NoError(t, err)
+			t.Cleanup(func() { require.NoError(t, st.Close()) })
+			return st
+		}
+		const remedy = `read-only routing .* omit ApplicationIntent .* SECONDARY_ROLE \(ALLOW_CONNECTIONS = ALL\)`
+
+		routed := open("ApplicationIntent=ReadOnly")
+		confirmed, err := confirmOne(t, routed, lease)
+		assert.Zero(t, confirmed)
+		require.ErrorIs(t, err, store.ErrMisconfigured)
+		assert.Regexp(t, `lead to the same server \(b\): .*`+remedy, err.Error())
+		assert.Regexp(t, `it is the same server as .*`+remedy, fmt.Sprint(routed.DiagnoseReadOnly(t.Context())))
+
+		confirmed, err = confirmOne(t, open(), lease)
+		require.NoError(t, err, "the remedy works")
+		assert.Equal(t, lease.Expires, confirmed)
 	})
 }
 
