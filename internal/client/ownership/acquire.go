@@ -135,11 +135,14 @@ func (r *request) Done(lease store.Lease, err error) { r.done(r.finish(lease, er
 // finish records the outcome of the call, unless the call is hung. A hung call stays pending until Late gets its result.
 func (r *request) finish(lease store.Lease, err error) Result {
 	t := r.tracker
-	if !errors.Is(err, call.ErrHung) {
+	switch {
+	case !errors.Is(err, call.ErrHung):
 		t.mu.Lock()
 		t.record(r, err)
 		t.last = nil
 		t.mu.Unlock()
+	case r.waits: // only the response may be missing
+		t.on(evNextWaiter)
 	}
 	return t.classify(lease, r.sent, err)
 }
@@ -150,10 +153,11 @@ func (r *request) Late(lease store.Lease, err error) {
 	t.mu.Lock()
 	t.record(r, err)
 	r.mailbox() <- new(t.classify(lease, r.sent, err))
-	owes := t.state.phase == phaseEnded && t.state.owes() // until the ID has ended, running work may depend on the row
+	s := t.state
 	t.mu.Unlock()
 
-	if t.Late != nil && owes {
+	ended := s.phase == phaseEnded // until then, running work may depend on the row
+	if t.Late != nil && ended && s.needsCleanUp() {
 		t.Late()
 	}
 }
@@ -215,10 +219,13 @@ func (t *Tracker) record(r *request, err error) {
 	mayBeNext := r.waits && errors.Is(err, store.ErrUnclear)
 	// The name's Release would also delete a leftover next-waiter row, but not a set's.
 	grantedInOwnLine := err == nil && t.claim.Line == ""
+
+	// No refusal proves that the next-waiter row is gone. A store does not mention the row to a claim that does not wait,
+	// during a minimum hold, or if it has failed to renew the row.
 	switch {
 	case isNext, mayBeNext:
 		t.state = t.state.on(evNextWaiter)
-	case refused, grantedInOwnLine:
+	case grantedInOwnLine:
 		t.state = t.state.on(evNoNextWaiter)
 	}
 }

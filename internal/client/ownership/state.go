@@ -200,5 +200,8 @@ func (s ownerState) owes() bool {
 	return s.row || awaitsResponse
 }
 
+// needsCleanUp reports whether an ID that has ended may have left the row of the lock, or the next-waiter row.
+func (s ownerState) needsCleanUp() bool { return s.owes() || s.nextWaiter }
+
 // doubtful reports whether a row of this ID may exist, now or later.
 func (s ownerState) doubtful() bool { return s.row || s.stray || s.open > 0 }

@@ -76,10 +76,7 @@ func (t *Tracker) Gone() { t.on(evGone) }
 
 // GiveUp ends the use of an ID that protects no work. It reports whether CleanUp may have something to delete: the row
 // of the lock, or the next-waiter row.
-func (t *Tracker) GiveUp() bool {
-	s := t.on(evEnd)
-	return s.owes() || s.nextWaiter
-}
+func (t *Tracker) GiveUp() bool { return t.on(evEnd).needsCleanUp() }
 
 // Wanted reports whether the ID may still be used for an Acquire.
 func (t *Tracker) Wanted() bool { return t.current().phase == phaseWanted }
