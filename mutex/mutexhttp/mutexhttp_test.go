@@ -19,6 +19,7 @@ import (
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/mutex/mutexhttp"
 	"github.com/aaravsoft/leasehold/mutex/mutextest"
+	"github.com/aaravsoft/leasehold/store/memory"
 )
 
 // rig serves /NAME under the lock NAME.
@@ -128,6 +129,28 @@ func TestRefusals(t *testing.T) {
 		} {
 			refused(t, serve(h, "/job"), http.StatusInternalServerError, "")
 			assert.Regexp(t, "level=ERROR.*"+logged, r.log.String())
+		}
+	})
+}
+
+func TestRequestThatIsNotNextGetsALockThatBecameFreeInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rows := memory.New()
+		instance := func(h http.HandlerFunc) http.Handler {
+			locks, err := mutex.New(rows, mutex.Config{})
+			require.NoError(t, err)
+			t.Cleanup(func() { assert.NoError(t, locks.Close(context.Background())) })
+			return mutexhttp.Middleware(locks, func(*http.Request) string { return "job" })(h)
+		}
+		slow := func(http.ResponseWriter, *http.Request) { time.Sleep(5500 * time.Millisecond) }
+
+		var requests sync.WaitGroup
+		defer requests.Wait()
+		requests.Go(func() { serve(instance(slow), "/") })
+		time.Sleep(5 * time.Second)
+		for range 3 {
+			requests.Go(func() { assert.Equal(t, http.StatusOK, serve(instance(done), "/").Code) })
+			time.Sleep(time.Millisecond)
 		}
 	})
 }

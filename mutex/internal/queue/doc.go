@@ -27,6 +27,7 @@
 //   - A claim is what a request asks for: a TTL, a minimum hold and metadata.
 //   - A process is next when the next-waiter row has its owner ID. It must keep polling, or that row expires.
 //   - A caller's grace period begins when its WithWait runs out. It then waits only for one more response.
+//   - A recheck is an extra request that a process which is not next sends before a caller gives up.
 //   - A cleanup is a Release that deletes any rows that an abandoned owner ID may have left in the store.
 //   - A survey is a bulk read that finds the free names of a set.
 //   - The limiter is the client's concurrency limiter, which is in package limiter.

@@ -64,6 +64,22 @@ func TestWaiting(t *testing.T) {
 		assert.Contains(t, lines[1], `waiting: "job" is held by web2/1`)
 	})
 
+	withRig(t, "a run that is not next gets a lock that became free in time", func(t *testing.T, r *rig) {
+		r.hold("web1/1", time.Hour)
+		time.Sleep(5 * time.Second)
+		_, err := r.rows.Acquire(t.Context(), store.Claim{Name: "job", Owner: "web2/1", TTL: time.Hour, Waits: true})
+		require.ErrorIs(t, err, store.ErrHeld)
+		time.AfterFunc(100*time.Millisecond, func() {
+			both := []store.Claim{{Name: "job", Owner: "web1/1"}, {Name: store.Place("job"), Owner: "web2/1"}}
+			_, err := r.rows.Release(t.Context(), both)
+			assert.NoError(t, err)
+		})
+
+		r.Wait = 500 * time.Millisecond
+		require.NoError(t, r.runWith(&fakeProcess{}))
+		assert.Equal(t, r.Wait, r.took)
+	})
+
 	withRig(t, "a nested run says that it may wait for a slot for ever", func(t *testing.T, r *rig) {
 		r.hold("outer/1", time.Hour)
 		_, err := r.rows.Acquire(t.Context(), store.Claim{Name: "job (2)", Owner: "other/1", TTL: time.Second})
