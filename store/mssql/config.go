@@ -18,8 +18,10 @@ import (
 
 // Config configures a [Store]. The zero value is ready to use.
 type Config struct {
-	Schema string // "lease" if empty
-	Table  string // "Leases" if empty
+	// Schema and Table name the lock table, and default to "lease" and "Leases". Both names are taken literally, so a Table
+	// of "lease.Leases" or "[Leases]" is another table, about which [Store.Advice] warns.
+	Schema string
+	Table  string
 
 	// Replicas lists the connection strings of all nodes that can become primary, including the current primary, each
 	// node once. ReplicaDBs does the same with pools of the application, whose settings are not changed. If either is

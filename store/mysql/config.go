@@ -14,8 +14,11 @@ import (
 
 // Config holds the optional settings of a Store. The zero value is ready to use.
 type Config struct {
-	Schema string // the database that holds the table; the default is the database in the connection string
-	Table  string // the default is "leasehold_leases"; a second table has this name with the suffix "_tokens"
+	// Schema is the database that holds the lock table, and defaults to the database in the connection string. Table
+	// defaults to "leasehold_leases", and a second table has its name with the suffix "_tokens". Both names are taken
+	// literally, so a Table of "orders.locks", or one in backticks, is another table, about which [Store.Advice] warns.
+	Schema string
+	Table  string
 
 	// MaxConns limits the number of connections to the primary. The default is 48, and the recommended minimum is 10. A
 	// quiet process uses one, and keeps a spare one while it holds a lock that it has renewed. The pool grows when the

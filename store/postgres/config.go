@@ -17,8 +17,10 @@ import (
 
 // Config holds the optional settings of a Store. The zero value is ready to use.
 type Config struct {
-	Schema string // the default is "leasehold"
-	Table  string // the default is "leases"
+	// Schema and Table name the lock table, and default to "leasehold" and "leases". Both names are taken literally, so a
+	// Table of "leasehold.leases", or one in quotes, is another table, about which [Store.Advice] warns.
+	Schema string
+	Table  string
 
 	// Replicas holds a connection string for each node that can become the primary, including the current primary.
 	// ReplicaPools holds the application's pools for such nodes, whose settings are not changed. List each node once,

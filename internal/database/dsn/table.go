@@ -1,0 +1,35 @@
+package dsn
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// quoted matches a name that begins as a quoted identifier or string does in any dialect, or in a word processor.
+var quoted = regexp.MustCompile("^[[\"'`“‘]")
+
+// ReviewTable returns a warning if the configured names of the lock table are written as in a SQL statement, such as
+// lease.Leases or [Leases]. A dot in the schema is accepted, because databases are often named after domains.
+//
+// The stores take such names literally. They must neither reject nor correct them, because the table may be in use.
+func ReviewTable(schema, table string) Warnings {
+	var names []string
+	if quoted.MatchString(schema) {
+		names = append(names, fmt.Sprintf("the schema %q", schema))
+	}
+	if quoted.MatchString(table) || strings.Contains(table, ".") {
+		names = append(names, fmt.Sprintf("the table %q", table))
+	}
+	if len(names) == 0 {
+		return nil
+	}
+
+	return Warnings{{
+		Check: "table name",
+		Found: "dots, quotes and brackets are part of the name of " + strings.Join(names, " and of ") +
+			", so this is another table than the one that you probably mean, and shares no locks with it",
+		Remedy: "stop every program that uses this table before you correct the name, and then pass the two names " +
+			"separately and unquoted, as --schema and --table (in Go, Config.Schema and Config.Table)",
+	}}
+}
