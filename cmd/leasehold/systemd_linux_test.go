@@ -1,10 +1,13 @@
 package main
 
 import (
+	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -13,6 +16,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/aaravsoft/leasehold/store"
 )
 
 // resourceCalls are the calls of systemd's set @resources that exist on every architecture.
@@ -20,6 +25,9 @@ var resourceCalls = []uint32{
 	unix.SYS_IOPRIO_SET, unix.SYS_MBIND, unix.SYS_MIGRATE_PAGES, unix.SYS_MOVE_PAGES, unix.SYS_SCHED_SETAFFINITY,
 	unix.SYS_SCHED_SETATTR, unix.SYS_SCHED_SETPARAM, unix.SYS_SCHED_SETSCHEDULER, unix.SYS_SET_MEMPOLICY, unix.SYS_SETPRIORITY,
 }
+
+// pidfdCalls are missing from systemd's set @system-service on RHEL 8.
+var pidfdCalls = []uint32{unix.SYS_PIDFD_OPEN, unix.SYS_PIDFD_SEND_SIGNAL, unix.SYS_PIDFD_GETFD}
 
 // forbid makes the calls fatal for the current goroutine's thread, and for the processes that it starts. The thread
 // stays locked, so no other goroutine ever uses it.
@@ -60,6 +68,57 @@ func TestRunWorksUnderASystemCallFilter(t *testing.T) {
 	require.NoError(t, err, "%s", output)
 	assert.Equal(t, "Seccomp:\t2\n", string(output), "the command has run, and under the filter")
 	w.requireEmpty()
+}
+
+// startWithout starts a CLI process for which the calls are fatal. The test's own goroutine can still make them.
+func (w *world) startWithout(calls []uint32, args ...string) *tool {
+	// On its first use, package os tries the pidfd calls. That must not happen under the filter.
+	require.NoError(w.t, must(os.FindProcess(os.Getpid())).Release())
+
+	var tl *tool
+	var err error
+	var starting sync.WaitGroup
+	starting.Go(func() {
+		err = forbid(calls)
+		if err == nil {
+			tl = w.start(args...)
+		}
+	})
+	starting.Wait()
+
+	if err != nil {
+		w.t.Skip("this system has no seccomp filters:", err)
+	}
+	require.NotNil(w.t, tl, "the CLI has not started")
+	return tl
+}
+
+func TestRunEndsItsCommandUnderASystemCallFilter(t *testing.T) {
+	t.Parallel()
+	const deaf = `trap "" TERM; sleep 1000 & echo $$; wait` // a Go program would make pidfd calls for its child
+	calls := slices.Concat(resourceCalls, pidfdCalls)
+	for name, test := range map[string]struct {
+		end  func(*world, *tool)
+		code int
+	}{
+		"the command ignores SIGTERM": {func(_ *world, tl *tool) { tl.signal(syscall.SIGTERM) }, 128 + int(syscall.SIGTERM)},
+		"the CLI is killed":           {func(_ *world, tl *tool) { tl.signal(syscall.SIGKILL) }, -1},
+		"the lock is lost": {func(w *world, _ *tool) {
+			row, _ := w.row("job")
+			must(w.st.Release(w.t.Context(), []store.Claim{{Name: row.Name, Owner: row.Owner}}))
+		}, codeLost},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t)
+			tl := w.startWithout(calls, "run", "job", "--ttl", "6s", "--grace", "100ms", "--", "sh", "-c", deaf).ready()
+			require.Contains(t, proc(t, tl.supervisor, "status"), "Seccomp:\t2")
+
+			test.end(w, tl)
+			assert.Equal(t, test.code, tl.wait(), "stderr: %s", tl.errs)
+			tl.gone()
+		})
+	}
 }
 
 func TestServiceSampleAcceptsAStoppedStandby(t *testing.T) {

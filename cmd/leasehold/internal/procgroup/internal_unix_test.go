@@ -93,3 +93,16 @@ func TestNestedRunIsRecognizedWithoutTheNameOfItsSupervisor(t *testing.T) {
 	assert.True(t, outer.isNested(process{above: command}))
 	assert.False(t, outer.isNested(process{above: &process{pid: -1}}), "the parent's arguments cannot be read")
 }
+
+func TestSignalSparesAProcessWithAReusedPID(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), "sleep", "1000")
+	require.NoError(t, cmd.Start())
+	current, ok := readProcess(cmd.Process.Pid)
+	require.True(t, ok)
+
+	former := current
+	former.started--
+	former.signal(unix.SIGKILL)
+	current.signal(unix.SIGTERM)
+	require.EqualError(t, cmd.Wait(), "signal: terminated")
+}
