@@ -8,51 +8,48 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
+	"strconv"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/mutex"
-	"github.com/aaravsoft/leasehold/store"
 )
 
-// exportScript has a child that works until its input ends. Without the last line, the shell might replace itself with
-// the child.
+// exportScript has a child that works until it reads a line, even after SIGTERM. Without the last line, the shell might
+// replace itself with the child.
 const exportScript = `#!/bin/sh
-sh -c 'echo child started; read -r line'
+sh -c 'trap "" TERM; echo $$ child started; read -r line'
 echo script finished
 `
 
 // TestRunKeepsAScriptFromOutlivingItsLock follows the advice in "What a lock protects" for a Go program that starts a script.
+// The TTL is an hour, so the next command starts in time only if it need not wait for an expiry.
 func TestRunKeepsAScriptFromOutlivingItsLock(t *testing.T) {
 	t.Parallel()
+	advice := excerpt(t, repositoryFile("docs/using.md"), `cmd.Cancel = (.*)`)
+	require.Equal(t, "func() error { return cmd.Process.Signal(syscall.SIGTERM) }", advice, "startExporter has a copy")
+
 	w := newWorld(t)
 	script := filepath.Join(t.TempDir(), "export.sh")
 	writeScript(t, script, exportScript)
-	command := []string{"leasehold", "run", "export/script", "--ttl", "1h", "--", script}
+	command := []string{"leasehold", "run", "export/script", "--ttl", "1h", "--grace", "200ms", "--", script}
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	first := w.startExporter(ctx, command)
 	first.out.expect(t, "child started")
+	firstChild := must(strconv.Atoi(excerpt(t, first.out.String(), `(\d+) child started`)))
 	cancel()
 
 	next := w.startExporter(t.Context(), command)
-	nextStarted := func() bool { return strings.Contains(next.out.String(), "child started") }
-	nextWaits := func() bool { return strings.Contains(next.out.String(), `waiting: "export/script" is held`) }
-	eventually(t, "the next command starts or waits", func() bool { return nextStarted() || nextWaits() })
-	eventually(t, "the next child starts or the first ends", func() bool { return nextStarted() || first.hasEnded() })
-	require.False(t, nextStarted(), "the next child has started; the first has ended: %v", first.hasEnded())
+	next.out.expect(t, "child started")
+	require.True(t, isGone(firstChild), "two children work at once")
+	eventually(t, "the first command ends", first.hasEnded)
 	require.Error(t, first.err)
 
-	// The killed run has left its row. The test removes it, because a busy machine could outlast a TTL short enough to wait for.
-	left, live := w.row("export/script")
-	require.True(t, live)
-	must(w.st.Release(t.Context(), []store.Claim{{Name: left.Name, Owner: left.Owner}}))
-
-	next.out.expect(t, "child started")
 	require.NoError(t, next.in.Close())
 	eventually(t, "the next command ends", next.hasEnded)
 	require.NoError(t, next.err)
@@ -85,6 +82,7 @@ func (w *world) startExporter(ctx context.Context, command []string) *exporter {
 		defer outWrite.Close()
 		e.err = locks.Do(ctx, "export", func(ctx context.Context) error {
 			cmd := exec.CommandContext(ctx, command[0], command[1:]...)
+			cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 			cmd.Env = w.env
 			cmd.Stdin, cmd.Stdout, cmd.Stderr = inRead, outWrite, outWrite
 			return cmd.Run()
