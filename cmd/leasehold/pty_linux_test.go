@@ -16,6 +16,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/aaravsoft/leasehold/internal/testkit/freeze"
 )
 
 // terminal is a pseudo-terminal with a process in the foreground.
@@ -209,8 +211,10 @@ func TestTerminalSuspend(t *testing.T) {
 		tt := w.shell()
 		tt.write("leasehold run svc --ttl 3s -- sh -c 'echo rea''dy $$; exec sleep 1000'\n")
 		group := tt.group()
-		tt.write(ctrlZ)
-		tt.expect("Stopped")
+		require.NoError(t, freeze.BetweenWrites(t.Context(), w.path, func() {
+			tt.write(ctrlZ)
+			tt.expect("Stopped")
+		}))
 		eventually(t, "the group is dead", func() bool { return len(living(t, group)) == 0 })
 		next := w.hold("svc", time.Hour)
 		tt.write("fg\n")

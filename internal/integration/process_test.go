@@ -67,9 +67,10 @@ func openFile(dir string, cfg mutex.Config) (*sqlite.Store, *mutex.Client, error
 	return st, locks, err
 }
 
-func mustOpenFile(t *testing.T, dir string, cfg mutex.Config) (*sqlite.Store, *mutex.Client) {
+// mustOpenFile uses the default TTL, so that a slow commit cannot cost the test its own lock.
+func mustOpenFile(t *testing.T, dir string) (*sqlite.Store, *mutex.Client) {
 	t.Helper()
-	st, locks, err := openFile(dir, cfg)
+	st, locks, err := openFile(dir, mutex.Config{})
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		require.NoError(t, locks.Close(context.Background()))
@@ -89,7 +90,7 @@ func countFor() time.Duration {
 // countRole acquires the lock repeatedly. It creates a file while it holds the lock. If the file exists already,
 // another process holds the lock too.
 func countRole(dir string) error {
-	st, locks, err := openFile(dir, mutex.Config{TTL: 2 * time.Second})
+	st, locks, err := openFile(dir, mutex.Config{})
 	if err != nil {
 		return err
 	}
@@ -148,11 +149,14 @@ func TestProcesses(t *testing.T) {
 
 	t.Run("a holder is stopped for longer than its TTL", func(t *testing.T) {
 		dir := t.TempDir()
-		st, locks := mustOpenFile(t, dir, mutex.Config{TTL: time.Second})
+		st, locks := mustOpenFile(t, dir)
 		holder, out := start(t, "hold", dir)
 		owner := next(t, out, "held ")
 
-		require.NoError(t, freeze.Process(holder.Process.Pid))
+		require.NoError(t, freeze.BetweenWrites(t.Context(), filepath.Join(dir, "locks.db"), func() {
+			require.NoError(t, freeze.Process(holder.Process.Pid))
+			require.NoError(t, freeze.Await(holder.Process.Pid))
+		}))
 		guard, err := locks.Lock(t.Context(), "hold")
 		require.NoError(t, err)
 		require.NotEqual(t, owner, guard.Owner())
@@ -178,7 +182,7 @@ func TestProcesses(t *testing.T) {
 
 	t.Run("the lock of a killed holder is taken at its expiry, not earlier", func(t *testing.T) {
 		dir := t.TempDir()
-		st, locks := mustOpenFile(t, dir, mutex.Config{TTL: time.Second})
+		st, locks := mustOpenFile(t, dir)
 		holder, out := start(t, "hold", dir)
 		next(t, out, "held ")
 		require.NoError(t, holder.Process.Kill())

@@ -3,6 +3,7 @@ package mssqlsim_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -10,6 +11,12 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 )
+
+// bubble runs f as a subtest in fake time, where a short timeout cannot pass just because the machine is busy.
+func bubble(t *testing.T, name string, f func(t *testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { synctest.Test(t, f) })
+}
 
 func TestGroupCommits(t *testing.T) {
 	t.Run("a synchronous secondary has what was acknowledged", func(t *testing.T) {
@@ -33,8 +40,8 @@ func TestGroupCommits(t *testing.T) {
 		assert.Equal(t, 1, count(t, connect(t, g.DSN()), "job"))
 	})
 
-	t.Run("commits do not wait for a late secondary until it has caught up", func(t *testing.T) {
-		g, db := group(t, mssqlsim.GroupOptions{SessionTimeout: 40 * time.Millisecond})
+	bubble(t, "commits do not wait for a late secondary until it has caught up", func(t *testing.T) {
+		g, db := groupInMemory(t, mssqlsim.GroupOptions{SessionTimeout: 40 * time.Millisecond})
 		g.SetLag("b", frozen)
 		before := time.Now()
 		require.NoError(t, put(t.Context(), db, "one"))
@@ -67,8 +74,8 @@ func TestGroupCommits(t *testing.T) {
 		require.NoError(t, put(within(t), connect(t, g.DSN()), "two"))
 	})
 
-	t.Run("a commit waits for required secondaries until the client gives up, and is still valid", func(t *testing.T) {
-		g, db := group(t, mssqlsim.GroupOptions{SessionTimeout: 20 * time.Millisecond})
+	bubble(t, "a commit waits for required secondaries until the client gives up, and is still valid", func(t *testing.T) {
+		g, db := groupInMemory(t, mssqlsim.GroupOptions{SessionTimeout: 20 * time.Millisecond})
 		g.SetRequiredSecondaries(1)
 		g.SetLag("b", frozen)
 		require.NoError(t, put(t.Context(), db, "one"), "c is enough")

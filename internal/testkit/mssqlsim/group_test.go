@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
+	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/memnet"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
 )
 
@@ -27,12 +28,35 @@ func group(t *testing.T, options mssqlsim.GroupOptions) (*mssqlsim.Group, *sql.D
 	t.Helper()
 	g := simtest.RunGroup(t, options)
 	db := connect(t, g.DSN())
+	createTable(t, g, db)
+	return g, db
+}
+
+// groupInMemory is like group, but works in fake time, which stands still while a goroutine waits for a real socket.
+func groupInMemory(t *testing.T, options mssqlsim.GroupOptions) (*mssqlsim.Group, *sql.DB) {
+	t.Helper()
+	network := &memnet.Network{}
+	options.Server.Wire.Network = network
+	g := simtest.RunGroup(t, options)
+
+	connector, err := mssql.NewConnector(g.DSN())
+	require.NoError(t, err)
+	connector.Dialer = network
+	db := sql.OpenDB(connector)
+	db.SetMaxIdleConns(0)
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
+
+	createTable(t, g, db)
+	return g, db
+}
+
+func createTable(t *testing.T, g *mssqlsim.Group, db *sql.DB) {
+	t.Helper()
 	run(t, db, `CREATE TABLE Leases (Name NVARCHAR(20) COLLATE Latin1_General_100_BIN2 NOT NULL,
 		Owner NVARCHAR(20) NOT NULL, Expires DATETIMEOFFSET(7) NOT NULL, Version ROWVERSION NOT NULL, CONSTRAINT PK PRIMARY KEY (Name));`)
 	for _, name := range g.Nodes() {
 		applied(t, g, name)
 	}
-	return g, db
 }
 
 // asynchronous returns a group of two nodes, the second of them asynchronous.

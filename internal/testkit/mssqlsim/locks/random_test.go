@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -31,6 +32,7 @@ func TestRandom(t *testing.T) {
 			assert.EqualValues(t, 1, writers[row].Add(1))
 			assert.Zero(t, readers[row].Load())
 			plain[row]++
+			runtime.Gosched() // On one CPU, the sessions could otherwise run one after another, and never meet.
 			writers[row].Add(-1)
 			return
 		}
