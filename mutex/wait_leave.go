@@ -1,6 +1,7 @@
 package mutex
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -59,6 +60,17 @@ func (l *waitList) refuseAll(err error) {
 	for caller := l.callers.First(); caller != nil; caller = l.callers.First() {
 		l.refuse(err, caller)
 	}
+}
+
+// finalError returns the error for a caller whose wait has run out. limiterErr is as for [waitList.settle].
+//
+// A recheck is only an extra chance. If it fails or hangs, the caller gets the refusal that it would have got without it.
+func (l *waitList) finalError(caller *queue.Caller, limiterErr error) error {
+	err := cmp.Or(limiterErr, l.queue.why())
+	if caller.Rechecked() && !errors.Is(err, ErrHeld) {
+		return cmp.Or(l.lastRefusal, err)
+	}
+	return err
 }
 
 // latestReason returns the reason why the store has not granted the lock. asked is when the request in flight was sent,

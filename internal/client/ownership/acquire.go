@@ -8,6 +8,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -141,7 +142,7 @@ func (r *request) finish(lease store.Lease, err error) Result {
 		t.record(r, err)
 		t.last = nil
 		t.mu.Unlock()
-	case r.waits: // only the response may be missing
+	case r.waits: // the hung request may have written the next-waiter row
 		t.on(evNextWaiter)
 	}
 	return t.classify(lease, r.sent, err)
@@ -219,13 +220,14 @@ func (t *Tracker) record(r *request, err error) {
 	mayBeNext := r.waits && errors.Is(err, store.ErrUnclear)
 	// The name's Release would also delete a leftover next-waiter row, but not a set's.
 	grantedInOwnLine := err == nil && t.claim.Line == ""
-
-	// No refusal proves that the next-waiter row is gone. A store does not mention the row to a claim that does not wait,
-	// during a minimum hold, or if it has failed to renew the row.
+	// A refusal without Next does not always mean that the ID has lost the next-waiter row. A store also omits Next if the
+	// claim does not wait, and then suggests no pause; during a minimum hold; and if it could not renew the row, in which
+	// case it suggests the shortest pause.
+	anotherIsNext := refused && !held.Done() && held.Again > limits.ShortestPause
 	switch {
 	case isNext, mayBeNext:
 		t.state = t.state.on(evNextWaiter)
-	case grantedInOwnLine:
+	case anotherIsNext, grantedInOwnLine:
 		t.state = t.state.on(evNoNextWaiter)
 	}
 }

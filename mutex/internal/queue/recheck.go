@@ -7,30 +7,27 @@ import (
 )
 
 // recheck is the state of one extra request, which a process that is not next sends before a caller gives up. Such a
-// process pauses for a second or more between polls, so the name may have been free for most of the caller's wait.
+// process can pause for seconds between polls, so the name may have been free for most of the caller's wait.
 //
 // A process rechecks only once until it gets a name or has no callers left. Otherwise every caller that gives up behind
-// a stuck holder would add to the load. For that reason the recheck also replaces no other request: the remaining
-// callers cannot have one of their own, so they keep the planned poll, and the request that follows their arrival.
+// a stuck holder would add to the load.
+//
+// The recheck replaces no other request, so that the callers who keep waiting lose nothing by it. It does not move the
+// next poll, and it does not count as the request that each caller gets after it has joined.
 type recheck struct {
-	used   bool
-	sendBy time.Time // until when the request may wait to be sent; zero if none is due
+	used     bool
+	sendBy   time.Time // when the recheck is abandoned unless it has been sent; zero if none is due
+	isLatest bool      // the recheck has been sent, and no ordinary request has followed it
 }
 
-// recheckPatience is how long a recheck waits for the limiter. It is too short for the limiter to report an overload, so
-// the callers then leave with the last refusal.
+// recheckPatience is how long a recheck may wait for the limiter or for a cleanup. An overloaded process must not keep its
+// callers for longer than they have asked.
 const recheckPatience = limiter.Slack / 2
 
-// lastRefusal describes the last response to a process that is not next.
-type lastRefusal struct {
-	at    time.Time     // when it arrived
-	took  time.Duration // the latency to expect of another request
-	names int           // how many callers that request could serve
-}
-
-// planRecheck makes the recheck due if a caller is about to leave with a refusal that may be out of date. Call it only
-// while no request is in flight.
-func (l *Callers) planRecheck(now time.Time, last lastRefusal) {
+// planRecheck makes the recheck due if a caller is about to leave with a refusal that may be out of date. The refusal has
+// arrived at refused, took is the latency to expect, and names is the number of callers that could get a name. Call it
+// only if the process is not next, and has no request in flight.
+func (l *Callers) planRecheck(now, refused time.Time, took time.Duration, names int) {
 	if l.recheck.used || l.limited {
 		return
 	}
@@ -40,20 +37,22 @@ func (l *Callers) planRecheck(now time.Time, last lastRefusal) {
 		return
 	}
 
-	// The refusal counts as recent for as long as the next waiter would pause. That also rules out a TryLock, whose wait
-	// has ended before the refusal.
-	outdated := c.Until.Sub(last.at) > maxNext
-	// If the response missed the grace period, a held lock would be reported as an outage. A set needs two requests.
-	quick := last.took < c.Grace/4
-	// Otherwise a caller in front would get the grant, and may still need the recheck for itself.
-	canWin := front.callers < last.names
+	// A refusal counts as recent for as long as the next waiter would pause. That also rules out a TryLock, whose wait has
+	// ended before the refusal.
+	outdated := c.Until.Sub(refused) > maxNext
+
+	// The caller needs time for two requests, a set's survey and its bid, even if each takes twice as long as the last.
+	quick := 4*took < c.Deadline().Sub(c.Until)
+
+	// If the callers in front would get all grants, the recheck is kept for the end of their waits.
+	canWin := front.callers < names
 
 	if outdated && quick && canWin {
 		l.recheck = recheck{used: true, sendBy: now.Add(recheckPatience)}
 	}
 }
 
-// isDue reports whether callers in their grace period are waiting for the recheck to be sent.
+// isDue reports whether the recheck is waiting to be sent.
 func (r *recheck) isDue() bool { return !r.sendBy.IsZero() }
 
 // expire abandons a recheck that could not be sent in time.
@@ -63,13 +62,14 @@ func (r *recheck) expire(now time.Time) {
 	}
 }
 
-// recordRequest records that a name is requested or a survey is sent, and reports whether that is the recheck.
-func (l *Callers) recordRequest() (isRecheck bool) {
-	if l.recheck.isDue() {
-		l.recheck.sendBy = time.Time{}
-		return true
+// recordRequest records that a [Queue] sends a request, or a [Set] a survey. If the recheck is due, this is it.
+func (l *Callers) recordRequest() {
+	l.recheck.isLatest = l.recheck.isDue()
+	l.recheck.sendBy = time.Time{}
+	if !l.recheck.isLatest {
+		l.asked = l.joins
 	}
-
-	l.asked = l.joins
-	return false
 }
+
+// Rechecked reports whether a caller that has left the queue was refused, and has then stayed only for the recheck.
+func (c *Caller) Rechecked() bool { return c.rechecked }

@@ -38,6 +38,32 @@ func TestProcessThatGaveUpLeavesNoNextWaiterRow(t *testing.T) {
 		assert.Empty(t, nextInLine(r))
 	})
 
+	bubble(t, "a process that has lost the row to another sends no release", func(t *testing.T) {
+		r := newRig(t)
+		defer mustLock(t, r.healthy(Config{}), "job").Unlock()
+		time.Sleep(time.Second)
+		time.AfterFunc(time.Millisecond, func() {
+			_, err := r.mem.Acquire(t.Context(), store.Claim{Name: "job", Owner: "early/1", TTL: time.Minute, Waits: true, Waited: time.Second})
+			assert.ErrorIs(t, err, ErrHeld)
+		})
+
+		require.ErrorIs(t, byName("job")(t.Context(), r.client(Config{}), WithWait(500*time.Millisecond)), ErrHeld)
+		assert.Equal(t, "early/1", nextInLine(r)["job"].Owner)
+		assert.Zero(t, r.faults.Calls(faultstore.Release))
+	})
+
+	bubble(t, "the store could not renew the row", func(t *testing.T) {
+		r := newRig(t)
+		defer mustLock(t, r.healthy(Config{}), "job").Unlock()
+		time.AfterFunc(time.Millisecond, func() {
+			r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Fail: &HeldError{Again: 100 * time.Millisecond}})
+		})
+
+		require.ErrorIs(t, byName("job")(t.Context(), r.client(Config{}), WithWait(500*time.Millisecond)), ErrHeld)
+		assert.Positive(t, r.faults.Hits())
+		assert.Empty(t, nextInLine(r))
+	})
+
 	for kind, way := range map[string]wayToWait{"name": byName("job"), "set": bySlot(1)} {
 		bubble(t, "its last request met a minimum hold/"+kind, func(t *testing.T) {
 			r := newRig(t)

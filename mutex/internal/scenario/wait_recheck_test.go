@@ -125,15 +125,17 @@ func TestWaitGetsALockThatBecameFreeInTime(t *testing.T) {
 		})
 	}
 
-	bubble(t, "on a store without next-waiter rows", func(t *testing.T) {
-		for range 20 { // the polls come at random times
-			r := newRig(t)
-			holder := mustLock(t, r.healthy(Config{}), "job")
-			time.AfterFunc(4800*time.Millisecond, func() { assert.NoError(t, holder.Unlock()) })
-			c := r.on(struct{ store.Store }{r.mem}, Config{})
-			require.NoError(t, byName("job")(t.Context(), c, WithWait(5*time.Second)))
-		}
-	})
+	for kind, way := range map[string]wayToWait{"name": byName("job"), "set": bySlot(8)} {
+		bubble(t, "on a store without next-waiter rows/"+kind, func(t *testing.T) {
+			for range 10 { // the polls come at random times
+				r := newRig(t)
+				holder := fill(t, r.healthy(Config{}).Counted("job", 8), 8)
+				time.AfterFunc(4300*time.Millisecond, func() { assert.NoError(t, holder.Unlock()) })
+				c := r.on(struct{ store.Store }{r.mem}, Config{})
+				require.NoError(t, way(t.Context(), c, WithWait(4500*time.Millisecond)))
+			}
+		})
+	}
 
 	bubble(t, "many waits that end together pass the concurrency limiter", func(t *testing.T) {
 		r := newRig(t)
@@ -224,12 +226,37 @@ func TestRecheckHappensOnce(t *testing.T) {
 		require.ErrorIs(t, first(), ErrHeld)
 	})
 
+	onNameAndSet(t, "the polls of other processes are not postponed", func(t *testing.T, r *recheckRig) {
+		lastPoll := func() time.Time {
+			synctest.Wait()
+			next, err := r.mem.NextInLine(t.Context(), []string{"job"})
+			require.NoError(t, err)
+			return next["job"].Renewed
+		}
+		first := r.waitAside(200 * time.Millisecond)
+		second := r.waitAside(beforePoll)
+		planned := lastPoll()
+
+		require.ErrorIs(t, first(), ErrHeld)
+		assert.Equal(t, 1, r.extra())
+		assert.Equal(t, planned, lastPoll())
+		require.ErrorIs(t, second(), ErrHeld)
+	})
+
 	onNameAndSet(t, "it is kept for the caller that would get the grant", func(t *testing.T, r *recheckRig) {
-		first := r.waitAside(beforePoll)
-		require.ErrorIs(t, r.wait(200*time.Millisecond), ErrHeld)
-		assert.Zero(t, r.extra())
+		first := r.waitAside(time.Second + beforePoll)
+		require.ErrorIs(t, r.wait(1200*time.Millisecond), ErrHeld)
 		require.NoError(t, r.holder.Unlock())
 		require.NoError(t, first())
+	})
+
+	onNameAndSet(t, "it is not spent on a caller that gets a request anyway", func(t *testing.T, r *recheckRig) {
+		first := r.waitAside(time.Millisecond)
+		second := r.waitAside(200 * time.Millisecond)
+		time.AfterFunc(700*time.Millisecond, func() { assert.NoError(t, r.holder.Unlock()) })
+		require.NoError(t, r.wait(beforePoll))
+		require.ErrorIs(t, first(), ErrHeld)
+		require.ErrorIs(t, second(), ErrHeld)
 	})
 }
 
@@ -244,6 +271,16 @@ func TestWaitsWithoutARecheck(t *testing.T) {
 		r.store.surveyTakes = 200 * time.Millisecond
 		require.ErrorIs(t, r.wait(0), ErrHeld)
 		assert.EqualValues(t, 1, r.store.requests.Load())
+	})
+
+	onNameAndSet(t, "a response would miss the context's deadline", func(t *testing.T, r *recheckRig) {
+		r.store.acquireTakes = 20 * time.Millisecond
+		ctx, cancel := context.WithTimeout(t.Context(), beforePoll+10*time.Millisecond)
+		defer cancel()
+		err := r.way(ctx, r.client, WithWait(beforePoll))
+		require.ErrorIs(t, err, ErrHeld)
+		require.NotErrorIs(t, err, context.DeadlineExceeded)
+		assert.Zero(t, r.extra())
 	})
 
 	onNameAndSet(t, "a response would miss the grace period", func(t *testing.T, r *recheckRig) {
@@ -295,4 +332,43 @@ func TestRecheckNeedsAQuickStore(t *testing.T) {
 			assert.Equal(t, beforePoll+time.Duration(rechecks)*takes, r.at())
 		})
 	}
+}
+
+func TestFailedRecheckLeavesTheRefusal(t *testing.T) {
+	onNameAndSet(t, "it fails", func(t *testing.T, r *recheckRig) {
+		first := r.waitAside(200 * time.Millisecond)
+		second := r.waitAside(beforePoll)
+		r.store.failure.Store(&store.UnavailableError{Err: errDown})
+
+		require.ErrorIs(t, first(), ErrHeld)
+		assert.Equal(t, 1, r.extra())
+		require.ErrorIs(t, second(), errDown, "ordinary requests have failed since")
+
+		r.store.failure.Store(nil)
+		require.NoError(t, r.holder.Unlock())
+		require.NoError(t, r.wait(time.Minute))
+	})
+
+	onNameAndSet(t, "it hangs", func(t *testing.T, r *recheckRig) {
+		r.client = r.rig.client(Config{})
+		result := r.waitAside(200 * time.Millisecond)
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, HangBefore: true})
+		require.NoError(t, r.holder.Unlock()) // otherwise a set sends no Acquire
+
+		require.ErrorIs(t, result(), ErrHeld)
+		assert.Equal(t, 1200*time.Millisecond, r.at())
+	})
+
+	bubble(t, "a caller that has never had a response learns of the outage", func(t *testing.T) {
+		r := newRig(t)
+		r.crowd(byName("job"), "job")
+		c := r.client(Config{})
+		var first sync.WaitGroup
+		defer first.Wait()
+		first.Go(func() { assert.ErrorIs(t, byName("job")(t.Context(), c, WithWait(200*time.Millisecond)), ErrHeld) })
+		synctest.Wait()
+
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, HangBefore: true})
+		require.ErrorIs(t, byName("job")(t.Context(), c, WithWait(300*time.Millisecond)), ErrUnavailable)
+	})
 }
