@@ -66,11 +66,10 @@ func (l *waitList) refuseAll(err error) {
 //
 // A recheck is only an extra chance. If it fails or hangs, the caller gets the refusal that it would have got without it.
 func (l *waitList) finalError(caller *queue.Caller, limiterErr error) error {
-	err := cmp.Or(limiterErr, l.queue.why())
-	if caller.Rechecked() && !errors.Is(err, ErrHeld) {
-		return cmp.Or(l.lastRefusal, err)
+	if caller.Rechecked() {
+		return cmp.Or(l.lastRefusal, l.queue.why())
 	}
-	return err
+	return cmp.Or(limiterErr, l.queue.why())
 }
 
 // latestReason returns the reason why the store has not granted the lock. asked is when the request in flight was sent,

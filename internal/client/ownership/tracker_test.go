@@ -96,6 +96,17 @@ func TestSlowStore(t *testing.T) {
 		require.ErrorIs(r, err, store.ErrHeld)
 		require.False(r, r.GiveUp(), "there is nothing to clean up")
 	})
+	bubble(t, "a late refusal of a claim that does not wait needs no cleanup", func(r *rig) {
+		_, err := r.mem.Acquire(r.Context(), store.Claim{Name: "job", Owner: "other/1", TTL: time.Minute})
+		require.NoError(r, err)
+		r.faults.Add(slow)
+		_, err = r.acquire()
+		require.ErrorIs(r, err, store.ErrUnavailable)
+		require.True(r, r.GiveUp())
+		require.NoError(r, r.CleanUp(r.Context(), limit))
+		time.Sleep(slow.Delay)
+		require.Equal(r, 1, r.faults.Calls(faultstore.Release))
+	})
 	bubble(t, "when the grant would come too late, the store is asked again", func(r *rig) {
 		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Times: 1, HangBefore: true})
 		var sent time.Duration

@@ -301,17 +301,38 @@ func TestWaitsWithoutARecheck(t *testing.T) {
 		})
 	}
 
-	onNameAndSet(t, "the concurrency limiter has no room", func(t *testing.T, r *recheckRig) {
-		r.client = r.rig.client(Config{MaxInFlight: 1})
-		result := r.waitAside(beforePoll)
-		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Name: "other", Delay: 5 * time.Second})
-		var other sync.WaitGroup
-		defer other.Wait()
-		other.Go(func() { assert.NoError(t, r.client.Do(t.Context(), "other", workFor(0))) })
-
-		require.ErrorIs(t, result(), ErrHeld)
-		assert.Equal(t, beforePoll+50*time.Millisecond, r.at())
+	bubble(t, "a survey is in flight", func(t *testing.T) {
+		r := newRig(t)
+		r.crowd(bySlot(1), "job")
+		c := r.on(&metered{Store: r.mem, surveyTakes: 10 * time.Millisecond}, Config{})
+		require.ErrorIs(t, bySlot(1)(t.Context(), c, WithWait(1015*time.Millisecond)), ErrHeld)
+		assert.Equal(t, 1020*time.Millisecond, r.at(), "two surveys, and the pause between them")
 	})
+
+	bubble(t, "the rows of a set were blocked", func(t *testing.T) {
+		r := newRig(t)
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Fail: &store.UnavailableError{Err: errDown, Busy: true}})
+		c := r.on(struct{ store.Store }{r.faults}, Config{})
+		require.ErrorIs(t, bySlot(8)(t.Context(), c, WithWait(beforePoll)), errDown)
+		assert.Equal(t, 2*8, r.faults.Calls(faultstore.Acquire), "two rounds, and then a pause of a second")
+	})
+
+	for name, test := range map[string]struct{ wait, takes time.Duration }{
+		"the concurrency limiter has no room": {beforePoll, beforePoll + 50*time.Millisecond},
+		"a poll waits in the limiter already": {1010 * time.Millisecond, 1010 * time.Millisecond},
+	} {
+		onNameAndSet(t, name, func(t *testing.T, r *recheckRig) {
+			r.client = r.rig.client(Config{MaxInFlight: 1})
+			result := r.waitAside(test.wait)
+			r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Name: "other", Delay: 5 * time.Second})
+			var other sync.WaitGroup
+			defer other.Wait()
+			other.Go(func() { assert.NoError(t, r.client.Do(t.Context(), "other", workFor(0))) })
+
+			require.ErrorIs(t, result(), ErrHeld)
+			assert.Equal(t, test.takes, r.at())
+		})
+	}
 }
 
 func TestRecheckNeedsAQuickStore(t *testing.T) {
