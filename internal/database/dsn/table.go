@@ -27,7 +27,7 @@ func ReviewTable(schema, table string) Warnings {
 
 	return Warnings{{
 		Check: "table name",
-		Found: "dots, quotes and brackets are part of the name of " + strings.Join(names, " and of ") +
+		Found: "dots, quotes and brackets are taken literally in the name of " + strings.Join(names, " and of ") +
 			", so this is another table, which shares no locks with the one that you probably mean",
 		Remedy: "stop every program that uses this table before you correct the name, and then pass the two names " +
 			"separately and unquoted, as --schema and --table (in Go, Config.Schema and Config.Table)",

@@ -12,22 +12,26 @@ import (
 // A process rechecks only once until it gets a name or has no callers left. Otherwise every caller that gives up behind
 // a stuck holder would add to the load.
 //
-// The recheck replaces no other request, so that the callers who keep waiting lose nothing by it. It does not move the
-// next poll, and it does not count as the request that each caller gets after it has joined.
+// The recheck replaces no other request, because the callers who keep waiting depend on those. Unless it fails or hangs,
+// it does not move the next poll. It also does not count as the request that each caller gets after it has joined.
 type recheck struct {
 	used     bool
 	sendBy   time.Time // when the recheck is abandoned unless it has been sent; zero if none is due
 	isLatest bool      // the recheck has been sent, and no ordinary request has followed it
+	nextPoll time.Time // when an ordinary request was planned
 }
+
+// pause is the time between a refusal and the next poll.
+type pause struct{ begins, ends time.Time }
 
 // recheckPatience is how long a recheck may wait for the limiter or for a cleanup. An overloaded process must not keep its
 // callers for longer than they have asked.
 const recheckPatience = limiter.Slack / 2
 
-// planRecheck makes the recheck due if a caller is about to leave with a refusal that may be out of date. The refusal has
-// arrived at refused, took is the latency to expect, and names is the number of callers that could get a name. Call it
-// only if the process is not next, and has no request in flight.
-func (l *Callers) planRecheck(now, refused time.Time, took time.Duration, names int) {
+// planRecheck makes the recheck due if a caller is about to leave with a refusal that may be out of date. took is the latency
+// to expect, and names is the number of callers that could get a name. Call it only if the process is not next, and has
+// no request in flight.
+func (l *Callers) planRecheck(now time.Time, p pause, took time.Duration, names int) {
 	if l.recheck.used || l.limited {
 		return
 	}
@@ -39,7 +43,7 @@ func (l *Callers) planRecheck(now, refused time.Time, took time.Duration, names 
 
 	// A refusal counts as recent for as long as the next waiter would pause. That also rules out a TryLock, whose wait has
 	// ended before the refusal.
-	outdated := c.Until.Sub(refused) > maxNext
+	outdated := c.Until.Sub(p.begins) > maxNext
 
 	// The caller needs time for two requests, a set's survey and its bid, even if each takes twice as long as the last.
 	quick := 4*took < c.Deadline().Sub(c.Until)
@@ -48,7 +52,7 @@ func (l *Callers) planRecheck(now, refused time.Time, took time.Duration, names 
 	canWin := front.callers < names
 
 	if outdated && quick && canWin {
-		l.recheck = recheck{used: true, sendBy: now.Add(recheckPatience)}
+		l.recheck = recheck{used: true, sendBy: now.Add(recheckPatience), nextPoll: p.ends}
 	}
 }
 
@@ -69,6 +73,14 @@ func (l *Callers) recordRequest() {
 	if !l.recheck.isLatest {
 		l.asked = l.joins
 	}
+}
+
+// staysForRecheck reports whether a caller would have left with the last refusal if there had been no recheck. A caller
+// whose wait outlasts the pause would have had another request, and must learn of an outage that has delayed it.
+func (l *Callers) staysForRecheck(c *Caller) bool {
+	wasRefused := c.number <= l.asked
+	endsInPause := !c.Until.After(l.recheck.nextPoll)
+	return l.recheck.isLatest && wasRefused && endsInPause
 }
 
 // Rechecked reports whether a caller that has left the queue was refused, and has then stayed only for the recheck.

@@ -62,12 +62,13 @@ type metered struct {
 	requests atomic.Int64
 
 	acquireTakes, surveyTakes time.Duration
+	stall                     atomic.Int64 // a further delay
 	failure                   atomic.Pointer[store.UnavailableError]
 }
 
 func (m *metered) request(takes time.Duration) error {
 	m.requests.Add(1)
-	time.Sleep(takes)
+	time.Sleep(takes + time.Duration(m.stall.Load()))
 	if failure := m.failure.Load(); failure != nil {
 		return failure
 	}
@@ -378,6 +379,18 @@ func TestFailedRecheckLeavesTheRefusal(t *testing.T) {
 
 		require.ErrorIs(t, result(), ErrHeld)
 		assert.Equal(t, 1200*time.Millisecond, r.at())
+	})
+
+	onNameAndSet(t, "a caller whose wait outlasts the pause learns of the outage", func(t *testing.T, r *recheckRig) {
+		const hang = 10 * time.Second
+		defer time.Sleep(2 * hang) // until the requests have returned
+		first := r.waitAside(1200 * time.Millisecond)
+		second := r.waitAside(5 * time.Second)
+		r.sleepUntil(1100 * time.Millisecond)
+		r.store.stall.Store(int64(hang))
+
+		require.ErrorIs(t, first(), ErrHeld)
+		require.ErrorIs(t, second(), ErrUnavailable)
 	})
 
 	bubble(t, "a caller that has never had a response learns of the outage", func(t *testing.T) {
