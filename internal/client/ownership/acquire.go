@@ -136,14 +136,11 @@ func (r *request) Done(lease store.Lease, err error) { r.done(r.finish(lease, er
 // finish records the outcome of the call, unless the call is hung. A hung call stays pending until Late gets its result.
 func (r *request) finish(lease store.Lease, err error) Result {
 	t := r.tracker
-	switch {
-	case !errors.Is(err, call.ErrHung):
+	if !errors.Is(err, call.ErrHung) {
 		t.mu.Lock()
 		t.record(r, err)
 		t.last = nil
 		t.mu.Unlock()
-	case r.waits: // the hung request may have written the next-waiter row
-		t.on(evNextWaiter)
 	}
 	return t.classify(lease, r.sent, err)
 }
@@ -157,6 +154,8 @@ func (r *request) Late(lease store.Lease, err error) {
 	s := t.state
 	t.mu.Unlock()
 
+	// The next-waiter row of a hung request is deleted only now. Deleting it on suspicion would double the cleanups of an
+	// overloaded store.
 	ended := s.phase == phaseEnded // until then, running work may depend on the row
 	if t.Late != nil && ended && s.needsCleanUp() {
 		t.Late()
