@@ -95,28 +95,39 @@ func (w *world) startWithout(calls []uint32, args ...string) *tool {
 
 func TestRunEndsItsCommandUnderASystemCallFilter(t *testing.T) {
 	t.Parallel()
-	const deaf = `trap "" TERM; sleep 1000 & echo $$; wait` // a Go program would make pidfd calls for its child
+
+	// The command is a script, because a Go program would make pidfd calls for its child. The child has its own session, so
+	// a signal to the command's process group misses it.
+	const script = `trap "" TERM; setsid sh -c 'echo $PPID; echo $$; exec sleep 1000' & wait`
 	calls := slices.Concat(resourceCalls, pidfdCalls)
+
+	terminate := func(_ *world, tl *tool) { tl.signal(syscall.SIGTERM) }
+	kill := func(_ *world, tl *tool) { tl.signal(syscall.SIGKILL) }
+	deleteRow := func(w *world, _ *tool) {
+		row, _ := w.row("job")
+		must(w.st.Release(w.t.Context(), []store.Claim{{Name: row.Name, Owner: row.Owner}}))
+	}
+
 	for name, test := range map[string]struct {
+		ttl  string // short only where the CLI has to notice a loss
 		end  func(*world, *tool)
 		code int
 	}{
-		"the command ignores SIGTERM": {func(_ *world, tl *tool) { tl.signal(syscall.SIGTERM) }, 128 + int(syscall.SIGTERM)},
-		"the CLI is killed":           {func(_ *world, tl *tool) { tl.signal(syscall.SIGKILL) }, -1},
-		"the lock is lost": {func(w *world, _ *tool) {
-			row, _ := w.row("job")
-			must(w.st.Release(w.t.Context(), []store.Claim{{Name: row.Name, Owner: row.Owner}}))
-		}, codeLost},
+		"the command ignores SIGTERM": {"1h", terminate, 128 + int(syscall.SIGTERM)},
+		"the CLI is killed":           {"1h", kill, -1},
+		"the lock is lost":            {"6s", deleteRow, codeLost},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
-			tl := w.startWithout(calls, "run", "job", "--ttl", "6s", "--grace", "100ms", "--", "sh", "-c", deaf).ready()
+			tl := w.startWithout(calls, "run", "job", "--ttl", test.ttl, "--grace", "100ms", "--", "sh", "-c", script).ready()
+			_, livingChild := watchGroup(t, []int{must(strconv.Atoi(tl.line()))})
 			require.Contains(t, proc(t, tl.supervisor, "status"), "Seccomp:\t2")
 
 			test.end(w, tl)
 			assert.Equal(t, test.code, tl.wait(), "stderr: %s", tl.errs)
 			tl.gone()
+			eventually(t, "the child is gone", func() bool { return len(livingChild()) == 0 })
 		})
 	}
 }

@@ -154,8 +154,8 @@ func (r *request) Late(lease store.Lease, err error) {
 	s := t.state
 	t.mu.Unlock()
 
-	// The next-waiter row of a hung request is deleted only now. Deleting it on suspicion would double the cleanups of an
-	// overloaded store.
+	// A late refusal can show that the request has written the next-waiter row. The first cleanup does not delete that row
+	// just in case, because an overloaded store would then get twice as many rows to release.
 	ended := s.phase == phaseEnded // until then, running work may depend on the row
 	if t.Late != nil && ended && s.needsCleanUp() {
 		t.Late()

@@ -29,7 +29,8 @@ func ReviewTable(schema, table string) Warnings {
 		Check: "table name",
 		Found: "dots, quotes and brackets are taken literally in the name of " + strings.Join(names, " and of ") +
 			", so this is another table, which shares no locks with the one that you probably mean",
-		Remedy: "stop every program that uses this table before you correct the name, and then pass the two names " +
-			"separately and unquoted, as --schema and --table (in Go, Config.Schema and Config.Table)",
+		Remedy: "stop every program that uses this table before you correct the name, and then pass the table's own " +
+			"name as --table, and a schema other than the default as --schema, both unquoted " +
+			"(in Go, Config.Table and Config.Schema)",
 	}}
 }

@@ -18,14 +18,14 @@ type recheck struct {
 	used     bool
 	sendBy   time.Time // when the recheck is abandoned unless it has been sent; zero if none is due
 	isLatest bool      // the recheck has been sent, and no ordinary request has followed it
-	nextPoll time.Time // when an ordinary request was planned
+	nextPoll time.Time // when the next ordinary request was due, as of the planning of the recheck
 }
 
 // pause is the time between a refusal and the next poll.
 type pause struct{ begins, ends time.Time }
 
-// recheckPatience is how long a recheck may wait for the limiter or for a cleanup. An overloaded process must not keep its
-// callers for longer than they have asked.
+// recheckPatience is how long a recheck may wait for the limiter or for a cleanup. It is short, because the caller's wait
+// has ended already, and under overload it would otherwise stay for its whole grace period.
 const recheckPatience = limiter.Slack / 2
 
 // planRecheck makes the recheck due if a caller is about to leave with a refusal that may be out of date. took is the latency
