@@ -72,10 +72,10 @@ func (l *waitList) finalError(caller *queue.Caller, limiterErr error) error {
 	return cmp.Or(limiterErr, l.queue.why())
 }
 
-// latestReason returns the reason why the store has not granted the lock. asked is when the request in flight was sent,
-// or zero.
+// latestReason returns the reason why the store has not granted the lock. asked is when the first request since the last
+// response was sent, or zero.
 //
-// The reason is normally the last response. But once the current request has been in flight for longer than limit, a slow
+// The reason is normally the last response. But once the store has owed a response for longer than limit, a slow
 // database is the more likely reason, so latestReason reports that instead. The exception is a last response that
 // says that another database session blocked the request, because that session probably blocks the current one too.
 func (l *waitList) latestReason(asked time.Time, limit time.Duration) error {

@@ -62,7 +62,7 @@ type metered struct {
 	requests atomic.Int64
 
 	acquireTakes, surveyTakes time.Duration
-	stall                     atomic.Int64 // a further delay
+	stall                     atomic.Int64 // a further delay, also of releases
 	failure                   atomic.Pointer[store.UnavailableError]
 }
 
@@ -87,6 +87,11 @@ func (m *metered) Survey(ctx context.Context, names []string) (store.Survey, err
 		return store.Survey{}, err
 	}
 	return m.Store.Survey(ctx, names)
+}
+
+func (m *metered) Release(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
+	time.Sleep(time.Duration(m.stall.Load()))
+	return m.Store.Release(ctx, claims)
 }
 
 func TestWaitGetsALockThatBecameFreeInTime(t *testing.T) {
@@ -381,17 +386,24 @@ func TestFailedRecheckLeavesTheRefusal(t *testing.T) {
 		assert.Equal(t, 1200*time.Millisecond, r.at())
 	})
 
-	onNameAndSet(t, "a caller whose wait outlasts the pause learns of the outage", func(t *testing.T, r *recheckRig) {
-		const hang = 10 * time.Second
-		defer time.Sleep(2 * hang) // until the requests have returned
-		first := r.waitAside(1200 * time.Millisecond)
-		second := r.waitAside(5 * time.Second)
-		r.sleepUntil(1100 * time.Millisecond)
-		r.store.stall.Store(int64(hang))
+	// The waits end before, during and after the cleanup of the canceled recheck.
+	for wait := 2300 * time.Millisecond; wait < 9*time.Second; wait += 500 * time.Millisecond {
+		onNameAndSet(t, "a caller that waits for "+wait.String()+" learns of the outage", func(t *testing.T, r *recheckRig) {
+			const hang = 20 * time.Second
+			defer time.Sleep(2 * hang) // until the requests have returned
+			first := r.waitAside(1200 * time.Millisecond)
+			second := r.waitAside(wait)
+			r.sleepUntil(1100 * time.Millisecond)
+			r.store.stall.Store(int64(hang))
 
-		require.ErrorIs(t, first(), ErrHeld)
-		require.ErrorIs(t, second(), ErrUnavailable)
-	})
+			require.ErrorIs(t, first(), ErrHeld)
+			require.ErrorIs(t, second(), ErrUnavailable)
+
+			r.store.stall.Store(0)
+			time.Sleep(2 * hang)
+			require.ErrorIs(t, r.wait(beforePoll), ErrHeld, "the outage is over")
+		})
+	}
 
 	bubble(t, "a caller that has never had a response learns of the outage", func(t *testing.T) {
 		r := newRig(t)
