@@ -15,9 +15,8 @@ import (
 // The recheck replaces no other request, because the callers who keep waiting depend on those. Unless it fails or hangs,
 // it does not move the next poll. It also does not count as the request that each caller gets after it has joined.
 type recheck struct {
-	used     bool
 	sendBy   time.Time // when the recheck is abandoned unless it has been sent; zero if none is due
-	isLatest bool      // the recheck has been sent, and no ordinary request has followed it
+	latest   bool      // the recheck has been sent, and no ordinary request has followed it
 	nextPoll time.Time // when the next ordinary request was due, as of the planning of the recheck
 }
 
@@ -32,7 +31,7 @@ const recheckPatience = limiter.Slack / 2
 // to expect, and names is the number of callers that could get a name. Call it only if the process is not next, and has
 // no request in flight.
 func (l *Callers) planRecheck(now time.Time, p pause, took time.Duration, names int) {
-	if l.recheck.used || l.limited {
+	if l.recheck != nil || l.limited {
 		return
 	}
 
@@ -52,25 +51,30 @@ func (l *Callers) planRecheck(now time.Time, p pause, took time.Duration, names 
 	canWin := front.callers < names
 
 	if outdated && quick && canWin {
-		l.recheck = recheck{used: true, sendBy: now.Add(recheckPatience), nextPoll: p.ends}
+		l.recheck = &recheck{sendBy: now.Add(recheckPatience), nextPoll: p.ends}
 	}
 }
 
 // isDue reports whether the recheck is waiting to be sent.
-func (r *recheck) isDue() bool { return !r.sendBy.IsZero() }
+func (r *recheck) isDue() bool { return r != nil && !r.sendBy.IsZero() }
+
+// isLatest reports whether the recheck is the last request that was sent.
+func (r *recheck) isLatest() bool { return r != nil && r.latest }
 
 // expire abandons a recheck that could not be sent in time.
 func (r *recheck) expire(now time.Time) {
-	if !now.Before(r.sendBy) {
+	if r.isDue() && !now.Before(r.sendBy) {
 		r.sendBy = time.Time{}
 	}
 }
 
 // recordRequest records that a [Queue] sends a request, or a [Set] a survey. If the recheck is due, this is it.
 func (l *Callers) recordRequest() {
-	l.recheck.isLatest = l.recheck.isDue()
-	l.recheck.sendBy = time.Time{}
-	if !l.recheck.isLatest {
+	if r := l.recheck; r != nil {
+		r.latest = r.isDue()
+		r.sendBy = time.Time{}
+	}
+	if !l.recheck.isLatest() {
 		l.asked = l.joins
 	}
 }
@@ -78,9 +82,13 @@ func (l *Callers) recordRequest() {
 // staysForRecheck reports whether a caller would have left with the last refusal if there had been no recheck. A caller
 // whose wait outlasts the pause would have had another request, and must learn of an outage that has delayed it.
 func (l *Callers) staysForRecheck(c *Caller) bool {
+	if !l.recheck.isLatest() {
+		return false
+	}
+
 	wasRefused := c.number <= l.asked
 	endsInPause := !c.Until.After(l.recheck.nextPoll)
-	return l.recheck.isLatest && wasRefused && endsInPause
+	return wasRefused && endsInPause
 }
 
 // Rechecked reports whether a caller that has left the queue was refused, and has then stayed only for the recheck.
