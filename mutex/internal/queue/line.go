@@ -163,7 +163,7 @@ func (s *Set) observe(lease store.Lease) {
 		return
 	}
 
-	grantedMeanwhile := s.wants(lease.Name) && lease.Acquired.After(l.nextSince)
+	grantedMeanwhile := s.Wants(lease.Name) && lease.Acquired.After(l.nextSince)
 	if !grantedMeanwhile {
 		return
 	}
