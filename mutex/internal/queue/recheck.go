@@ -28,8 +28,8 @@ type pause struct{ begins, ends time.Time }
 const recheckPatience = limiter.Slack / 2
 
 // planRecheck makes the recheck due if a caller is about to leave with a refusal that may be out of date. took is the latency
-// to expect, and names is the number of callers that could get a name. Call it only if the process is not next, and has
-// no request in flight.
+// to expect, and names is the number of callers that could get a name. Call it only if the process is not next, has no
+// request in flight, and has had no failure since its last refusal, because a failing store must not get extra requests.
 func (l *Callers) planRecheck(now time.Time, p pause, took time.Duration, names int) {
 	if l.recheck != nil || l.limited {
 		return
