@@ -8,8 +8,8 @@ import (
 // This file keeps a [setQueue] from reporting a fault that is over. The queue lives for as long as its client holds one of
 // the names, but it sends requests only while callers need one, so its last response can be hours old.
 
-// faulted reports whether a fault has replaced the last refusal. A queue that holds a name always has such a refusal,
-// because each grant leaves one for the other callers.
+// faulted reports whether q.last is anything but a refusal. Each grant leaves a refusal for the other callers, so in a queue
+// that holds a name, that means that a request has failed since, or that the replicas have yet to confirm a grant.
 func (q *setQueue) faulted() bool { return !errors.Is(q.last, ErrHeld) }
 
 // endFault makes the last refusal the reason for the callers' wait again.

@@ -163,6 +163,9 @@ func (s *Set) ask(now, since time.Time, b *Bid, c *Caller, p *Plan) {
 // Confirming reports that the store has granted the bid, but the replicas do not show it yet.
 func (s *Set) Confirming(b *Bid) { b.moveTo(&s.flight.confirming) }
 
+// AwaitsReplicas reports whether the replicas have yet to confirm a grant.
+func (s *Set) AwaitsReplicas() bool { return s.flight.confirming.Len() > 0 }
+
 // Bid returns the bid for a name, or nil if no bid for that name is in flight or waiting in line.
 func (s *Set) Bid(name string) *Bid { return s.bids[name] }
 

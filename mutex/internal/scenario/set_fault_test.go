@@ -301,3 +301,39 @@ func TestSetReportsAFaultThatLasts(t *testing.T) {
 		require.ErrorIs(t, r.giveUpAfter(200*time.Millisecond), ErrUnavailable)
 	})
 }
+
+func TestSetWithReplicasTellsAConfirmationFromAFault(t *testing.T) {
+	newKeeper := func(t *testing.T) (*keeperRig, *pair) {
+		p := newPairRig(t)
+		r := &keeperRig{rig: p.rig, slots: p.client(Config{}).Counted("job", 2)}
+		kept, err := r.slots.Lock(t.Context())
+		require.NoError(t, err)
+		t.Cleanup(func() { assert.NoError(t, kept.Unlock()) })
+		time.Sleep(time.Minute)
+		return r, p.pair
+	}
+
+	bubble(t, "a surplus call does not wait for a replica", func(t *testing.T) {
+		r, replica := newKeeper(t)
+		replica.set(func() { replica.lag = 2 * time.Second })
+
+		call := r.callTwice()
+		require.NoError(t, call.front)
+		require.Error(t, call.err)
+		assert.Zero(t, call.took)
+	})
+
+	bubble(t, "a replica has caught up", func(t *testing.T) {
+		r, replica := newKeeper(t)
+		replica.set(replica.freeze)
+		require.ErrorIs(t, r.giveUpAfter(200*time.Millisecond), ErrNotConfirmed)
+		time.Sleep(2 * time.Second)
+		replica.set(replica.follow)
+		replica.set(func() { replica.lag = 50 * time.Millisecond })
+		time.Sleep(10 * time.Minute)
+
+		call := r.callTwice()
+		require.NoError(t, call.front)
+		require.ErrorIs(t, call.err, ErrHeld)
+	})
+}
