@@ -8,26 +8,40 @@ import (
 // This file keeps a [setQueue] from reporting a fault that is over. The queue lives for as long as its client holds one of
 // the names, but it sends requests only while callers need one, so its last response can be hours old.
 
-// faulted reports whether q.last is anything but a refusal. Each grant leaves a refusal for the other callers, so in a queue
-// that holds a name, that means that a request has failed since, or that the replicas have yet to confirm a grant.
-func (q *setQueue) faulted() bool { return !errors.Is(q.last, ErrHeld) }
+// hasRefusal reports whether q.last is a refusal, as it is after each grant to a caller. It can also be a failure, a grant
+// that the replicas have yet to confirm, or nil in a new queue and after [setQueue.forgetOldFault].
+func (q *setQueue) hasRefusal() bool { return errors.Is(q.last, ErrHeld) }
+
+// reportFault tells the rules whether a fault may still last.
+func (q *setQueue) reportFault() {
+	switch {
+	case q.hasRefusal():
+		q.rules.Faulted = false
+	case q.rules.AwaitsReplicas(): // a pending confirmation neither begins a fault nor ends one
+	default:
+		q.rules.Faulted = true
+	}
+}
 
 // endFault makes the last refusal the reason for the callers' wait again.
 func (q *setQueue) endFault() {
-	if q.faulted() {
+	if !q.hasRefusal() {
 		q.last = q.lastRefusal
 	}
 }
 
-// forgetOldFault is called before a caller joins. While a request, a cleanup or a backoff is in progress, a fault probably
-// still lasts, and the caller must learn of it. Otherwise the caller gets a new request at once, and only that request counts.
-func (q *setQueue) forgetOldFault(now time.Time) {
-	if !q.rules.Dormant(now) || len(q.trackers) > 0 {
+// dormant reports whether the queue only holds names. It has no callers, and no request, cleanup or backoff is in progress.
+func (q *setQueue) dormant() bool { return q.rules.Dormant(time.Now()) && len(q.trackers) == 0 }
+
+// forgetOldFault is called before a caller joins. A dormant queue sends a new request for that caller, so only that request
+// counts. In any other queue, a fault probably still lasts, and the caller must learn of it.
+func (q *setQueue) forgetOldFault() {
+	if !q.dormant() {
 		return
 	}
 
-	q.asked = time.Time{} // a canceled request has left it set
-	if q.faulted() {
+	q.asked = time.Time{} // a canceled request may have left it set
+	if !q.hasRefusal() {
 		q.last = nil // not the last refusal, because nothing shows yet that the store works again
 	}
 }

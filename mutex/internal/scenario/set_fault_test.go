@@ -197,15 +197,17 @@ func TestSetReportsNoFailureThatIsOver(t *testing.T) {
 		require.ErrorIs(t, call.err, ErrHeld)
 	})
 
-	onKeeper(t, "a grant has arrived after its caller left", func(t *testing.T, r *keeperRig) {
-		r.suffer(down)
-		require.Error(t, r.giveUpAfter(3*setLatency/2))
-		time.Sleep(time.Minute)
+	for request, leaves := range map[string]time.Duration{"a survey": setLatency / 2, "an Acquire": 3 * setLatency / 2} {
+		onKeeper(t, request+" has succeeded after its caller left", func(t *testing.T, r *keeperRig) {
+			r.suffer(down)
+			require.Error(t, r.giveUpAfter(leaves))
+			time.Sleep(time.Minute)
 
-		call := r.callTwice()
-		require.ErrorIs(t, call.err, ErrHeld)
-		assert.Zero(t, call.took)
-	})
+			call := r.callTwice()
+			require.ErrorIs(t, call.err, ErrHeld)
+			assert.Zero(t, call.took)
+		})
+	}
 
 	onKeeper(t, "the only free slot is one that the process has not released yet", func(t *testing.T, r *keeperRig) {
 		r.suffer(down)
@@ -318,6 +320,22 @@ func TestSetWithReplicasTellsAConfirmationFromAFault(t *testing.T) {
 		replica.set(func() { replica.lag = 2 * time.Second })
 
 		call := r.callTwice()
+		require.NoError(t, call.front)
+		require.Error(t, call.err)
+		assert.Zero(t, call.took)
+	})
+
+	bubble(t, "the first grant is confirmed while the second is pending", func(t *testing.T) {
+		p := newPairRig(t)
+		p.set(func() { p.lag = 300 * time.Millisecond })
+		r := &keeperRig{rig: p.rig, slots: p.client(Config{}).Counted("job", 2)}
+		first := r.callAside()
+		r.sleepUntil(200 * time.Millisecond)
+		require.ErrorIs(t, r.giveUpAfter(50*time.Millisecond), ErrNotConfirmed)
+		r.sleepUntil(450 * time.Millisecond)
+
+		call := r.callTwice()
+		require.NoError(t, first())
 		require.NoError(t, call.front)
 		require.Error(t, call.err)
 		assert.Zero(t, call.took)
