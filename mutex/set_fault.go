@@ -1,6 +1,7 @@
 package mutex
 
 import (
+	"context"
 	"errors"
 	"time"
 )
@@ -41,7 +42,12 @@ func (q *setQueue) forgetOldFault() {
 	}
 
 	q.asked = time.Time{} // a canceled request may have left it set
-	if !q.hasRefusal() {
+
+	canceledConfirmation := errors.Is(q.last, ErrNotConfirmed) && errors.Is(q.last, context.Canceled)
+	switch {
+	case canceledConfirmation:
+		q.endFault() // its caller has left early, and nothing has failed
+	case !q.hasRefusal():
 		q.last = nil // not the last refusal, because nothing shows yet that the store works again
 	}
 }

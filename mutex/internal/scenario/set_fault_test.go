@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	. "github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
@@ -151,6 +152,7 @@ var (
 		"a row is locked":        {acquire: failsWith(&store.UnavailableError{Op: "test", Busy: true, Err: errDown})},
 		"the table is missing":   {acquire: failsWith(&store.MisconfiguredError{Remedy: "create the table"})},
 		"an Acquire is rejected": {acquire: failsWith(ErrInvalid)},
+		"the driver cancels":     {acquire: failsWith(downError(context.Canceled))},
 	}
 	hungRequests = map[string]setFaults{
 		"a survey hangs":   {survey: hangsUntilCanceled},
@@ -304,31 +306,38 @@ func TestSetReportsAFaultThatLasts(t *testing.T) {
 	})
 }
 
+// keeperWithReplica returns a process that holds nothing yet, on a store with a replica and the latency setLatency.
+func keeperWithReplica(t *testing.T) (*keeperRig, *pair) {
+	p := newPairRig(t)
+	p.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Delay: setLatency})
+	return &keeperRig{rig: p.rig, slots: p.client(Config{}).Counted("job", 2)}, p.pair
+}
+
+// keepSlot acquires a slot for the rest of the test.
+func (r *keeperRig) keepSlot() {
+	kept, err := r.slots.Lock(context.Background())
+	require.NoError(r.t, err)
+	r.t.Cleanup(func() { assert.NoError(r.t, kept.Unlock()) })
+	time.Sleep(time.Minute)
+}
+
 func TestSetWithReplicasTellsAConfirmationFromAFault(t *testing.T) {
-	newKeeper := func(t *testing.T) (*keeperRig, *pair) {
-		p := newPairRig(t)
-		r := &keeperRig{rig: p.rig, slots: p.client(Config{}).Counted("job", 2)}
-		kept, err := r.slots.Lock(t.Context())
-		require.NoError(t, err)
-		t.Cleanup(func() { assert.NoError(t, kept.Unlock()) })
-		time.Sleep(time.Minute)
-		return r, p.pair
-	}
-
-	bubble(t, "a surplus call does not wait for a replica", func(t *testing.T) {
-		r, replica := newKeeper(t)
+	bubble(t, "a surplus call does not wait for a pending confirmation", func(t *testing.T) {
+		r, replica := keeperWithReplica(t)
+		r.keepSlot()
 		replica.set(func() { replica.lag = 2 * time.Second })
+		front := r.callAside()
+		time.Sleep(100 * time.Millisecond)
 
-		call := r.callTwice()
-		require.NoError(t, call.front)
-		require.Error(t, call.err)
-		assert.Zero(t, call.took)
+		began := time.Now()
+		require.ErrorIs(t, r.callAside(WithWait(0))(), ErrNotConfirmed)
+		assert.Zero(t, time.Since(began))
+		require.NoError(t, front())
 	})
 
 	bubble(t, "the first grant is confirmed while the second is pending", func(t *testing.T) {
-		p := newPairRig(t)
-		p.set(func() { p.lag = 300 * time.Millisecond })
-		r := &keeperRig{rig: p.rig, slots: p.client(Config{}).Counted("job", 2)}
+		r, replica := keeperWithReplica(t)
+		replica.set(func() { replica.lag = 300 * time.Millisecond })
 		first := r.callAside()
 		r.sleepUntil(200 * time.Millisecond)
 		require.ErrorIs(t, r.giveUpAfter(50*time.Millisecond), ErrNotConfirmed)
@@ -337,15 +346,28 @@ func TestSetWithReplicasTellsAConfirmationFromAFault(t *testing.T) {
 		call := r.callTwice()
 		require.NoError(t, first())
 		require.NoError(t, call.front)
-		require.Error(t, call.err)
+		require.ErrorIs(t, call.err, ErrNotConfirmed)
 		assert.Zero(t, call.took)
 	})
 
-	bubble(t, "a replica has caught up", func(t *testing.T) {
-		r, replica := newKeeper(t)
-		replica.set(replica.freeze)
+	bubble(t, "a confirmation was canceled", func(t *testing.T) {
+		r, replica := keeperWithReplica(t)
+		r.keepSlot()
+		replica.set(func() { replica.lag = 2 * time.Second })
 		require.ErrorIs(t, r.giveUpAfter(200*time.Millisecond), ErrNotConfirmed)
-		time.Sleep(2 * time.Second)
+		time.Sleep(10 * time.Minute)
+
+		call := r.callTwice()
+		require.NoError(t, call.front)
+		require.ErrorIs(t, call.err, ErrHeld)
+		assert.Zero(t, call.took)
+	})
+
+	bubble(t, "a confirmation has failed", func(t *testing.T) {
+		r, replica := keeperWithReplica(t)
+		r.keepSlot()
+		replica.set(replica.freeze)
+		require.ErrorIs(t, r.callAside(WithWait(0))(), ErrNotConfirmed)
 		replica.set(replica.follow)
 		replica.set(func() { replica.lag = 50 * time.Millisecond })
 		time.Sleep(10 * time.Minute)
@@ -353,5 +375,6 @@ func TestSetWithReplicasTellsAConfirmationFromAFault(t *testing.T) {
 		call := r.callTwice()
 		require.NoError(t, call.front)
 		require.ErrorIs(t, call.err, ErrHeld)
+		assert.Positive(t, call.took, "only a response shows that the replica has caught up")
 	})
 }
