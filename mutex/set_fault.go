@@ -13,10 +13,16 @@ import (
 // that the replicas have yet to confirm, or nil in a new queue and after [setQueue.forgetOldFault].
 func (q *setQueue) hasRefusal() bool { return errors.Is(q.last, ErrHeld) }
 
+// confirmationCanceled reports whether q.last says that the queue has stopped waiting for the replicas because the caller
+// left. That is no fault: the primary has granted the name, and the confirmation has not timed out.
+func (q *setQueue) confirmationCanceled() bool {
+	return errors.Is(q.last, ErrNotConfirmed) && errors.Is(q.last, context.Canceled)
+}
+
 // reportFault tells the rules whether a fault may still last.
 func (q *setQueue) reportFault() {
 	switch {
-	case q.hasRefusal():
+	case q.hasRefusal(), q.confirmationCanceled():
 		q.rules.Faulted = false
 	case q.rules.AwaitsReplicas(): // a pending confirmation neither begins a fault nor ends one
 	default:
@@ -42,11 +48,9 @@ func (q *setQueue) forgetOldFault() {
 	}
 
 	q.asked = time.Time{} // a canceled request may have left it set
-
-	canceledConfirmation := errors.Is(q.last, ErrNotConfirmed) && errors.Is(q.last, context.Canceled)
 	switch {
-	case canceledConfirmation:
-		q.endFault() // its caller has left early, and nothing has failed
+	case q.confirmationCanceled():
+		q.endFault()
 	case !q.hasRefusal():
 		q.last = nil // not the last refusal, because nothing shows yet that the store works again
 	}

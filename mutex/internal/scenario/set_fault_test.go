@@ -152,7 +152,6 @@ var (
 		"a row is locked":        {acquire: failsWith(&store.UnavailableError{Op: "test", Busy: true, Err: errDown})},
 		"the table is missing":   {acquire: failsWith(&store.MisconfiguredError{Remedy: "create the table"})},
 		"an Acquire is rejected": {acquire: failsWith(ErrInvalid)},
-		"the driver cancels":     {acquire: failsWith(downError(context.Canceled))},
 	}
 	hungRequests = map[string]setFaults{
 		"a survey hangs":   {survey: hangsUntilCanceled},
@@ -360,6 +359,20 @@ func TestSetWithReplicasTellsAConfirmationFromAFault(t *testing.T) {
 		call := r.callTwice()
 		require.NoError(t, call.front)
 		require.ErrorIs(t, call.err, ErrHeld)
+		assert.Zero(t, call.took)
+	})
+
+	bubble(t, "a confirmation has only just been canceled", func(t *testing.T) {
+		r, replica := keeperWithReplica(t)
+		r.keepSlot()
+		replica.set(func() { replica.lag = 2 * time.Second })
+		cleanup := make(chan struct{})
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Release, Times: 1, Before: func() { close(cleanup) }})
+		require.ErrorIs(t, r.giveUpAfter(200*time.Millisecond), ErrNotConfirmed)
+		<-cleanup
+
+		call := r.callTwice()
+		require.ErrorIs(t, call.err, ErrNotConfirmed)
 		assert.Zero(t, call.took)
 	})
 
