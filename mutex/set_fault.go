@@ -37,13 +37,11 @@ func (q *setQueue) endFault() {
 	}
 }
 
-// dormant reports whether the queue only holds names. It has no callers, and no request, cleanup or backoff is in progress.
-func (q *setQueue) dormant() bool { return q.rules.Dormant(time.Now()) && len(q.trackers) == 0 }
-
-// forgetOldFault is called before a caller joins. A dormant queue sends a new request for that caller, so only that request
-// counts. In any other queue, a fault probably still lasts, and the caller must learn of it.
+// forgetOldFault is called before a caller joins. An idle queue sends a new request for that caller, so only that request
+// counts. During a request, a cleanup or a backoff, a fault probably still lasts, and the caller must learn of it.
 func (q *setQueue) forgetOldFault() {
-	if !q.dormant() {
+	idle := q.rules.Dormant(time.Now()) && len(q.trackers) == 0
+	if !idle {
 		return
 	}
 

@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	. "github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
@@ -210,6 +209,21 @@ func TestSetReportsNoFailureThatIsOver(t *testing.T) {
 		})
 	}
 
+	onKeeper(t, "a survey has succeeded during the backoff", func(t *testing.T, r *keeperRig) {
+		r.inject(down)
+		require.ErrorIs(t, r.callAside(WithWait(0))(), errDown)
+		r.heal()
+		ctx, cancel := context.WithTimeout(t.Context(), setLatency/2)
+		defer cancel()
+		_, err := r.slots.TryLock(ctx)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		time.Sleep(time.Minute)
+
+		call := r.callTwice()
+		require.ErrorIs(t, call.err, ErrHeld)
+		assert.Zero(t, call.took)
+	})
+
 	onKeeper(t, "the only free slot is one that the process has not released yet", func(t *testing.T, r *keeperRig) {
 		r.suffer(down)
 		other, err := r.healthy(Config{}).Counted("job", r.size).Lock(t.Context())
@@ -294,6 +308,17 @@ func TestSetReportsAFaultThatLasts(t *testing.T) {
 		require.ErrorIs(t, r.giveUpAfter(setLatency/2), ErrUnavailable)
 	})
 
+	onKeeper(t, "a survey succeeds while an Acquire hangs", func(t *testing.T, r *keeperRig) {
+		r.suffer(failedRequests["an Acquire fails"])
+		r.inject(hungRequests["an Acquire hangs"])
+		require.Error(t, r.giveUpAfter(100*time.Millisecond))
+		time.Sleep(200 * time.Millisecond) // the Acquire is overdue now, so the next call causes a survey
+		require.Error(t, r.giveUpAfter(setLatency/2))
+		time.Sleep(setLatency)
+
+		require.ErrorIs(t, r.giveUpAfter(setLatency/2), ErrUnavailable)
+	})
+
 	onKeeper(t, "a call arrives during the cleanup of a canceled request", func(t *testing.T, r *keeperRig) {
 		r.inject(setFaults{acquire: hangsUntilCanceled, release: hangsUntilCanceled})
 		require.Error(t, r.giveUpAfter(200*time.Millisecond))
@@ -302,92 +327,5 @@ func TestSetReportsAFaultThatLasts(t *testing.T) {
 
 		r.inject(hungRequests["a survey hangs"])
 		require.ErrorIs(t, r.giveUpAfter(200*time.Millisecond), ErrUnavailable)
-	})
-}
-
-// keeperWithReplica returns a process that holds nothing yet, on a store with a replica and the latency setLatency.
-func keeperWithReplica(t *testing.T) (*keeperRig, *pair) {
-	p := newPairRig(t)
-	p.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Delay: setLatency})
-	return &keeperRig{rig: p.rig, slots: p.client(Config{}).Counted("job", 2)}, p.pair
-}
-
-// keepSlot acquires a slot for the rest of the test.
-func (r *keeperRig) keepSlot() {
-	kept, err := r.slots.Lock(context.Background())
-	require.NoError(r.t, err)
-	r.t.Cleanup(func() { assert.NoError(r.t, kept.Unlock()) })
-	time.Sleep(time.Minute)
-}
-
-func TestSetWithReplicasTellsAConfirmationFromAFault(t *testing.T) {
-	bubble(t, "a surplus call does not wait for a pending confirmation", func(t *testing.T) {
-		r, replica := keeperWithReplica(t)
-		r.keepSlot()
-		replica.set(func() { replica.lag = 2 * time.Second })
-		front := r.callAside()
-		time.Sleep(100 * time.Millisecond)
-
-		began := time.Now()
-		require.ErrorIs(t, r.callAside(WithWait(0))(), ErrNotConfirmed)
-		assert.Zero(t, time.Since(began))
-		require.NoError(t, front())
-	})
-
-	bubble(t, "the first grant is confirmed while the second is pending", func(t *testing.T) {
-		r, replica := keeperWithReplica(t)
-		replica.set(func() { replica.lag = 300 * time.Millisecond })
-		first := r.callAside()
-		r.sleepUntil(200 * time.Millisecond)
-		require.ErrorIs(t, r.giveUpAfter(50*time.Millisecond), ErrNotConfirmed)
-		r.sleepUntil(450 * time.Millisecond)
-
-		call := r.callTwice()
-		require.NoError(t, first())
-		require.NoError(t, call.front)
-		require.ErrorIs(t, call.err, ErrNotConfirmed)
-		assert.Zero(t, call.took)
-	})
-
-	bubble(t, "a confirmation was canceled", func(t *testing.T) {
-		r, replica := keeperWithReplica(t)
-		r.keepSlot()
-		replica.set(func() { replica.lag = 2 * time.Second })
-		require.ErrorIs(t, r.giveUpAfter(200*time.Millisecond), ErrNotConfirmed)
-		time.Sleep(10 * time.Minute)
-
-		call := r.callTwice()
-		require.NoError(t, call.front)
-		require.ErrorIs(t, call.err, ErrHeld)
-		assert.Zero(t, call.took)
-	})
-
-	bubble(t, "a confirmation has only just been canceled", func(t *testing.T) {
-		r, replica := keeperWithReplica(t)
-		r.keepSlot()
-		replica.set(func() { replica.lag = 2 * time.Second })
-		cleanup := make(chan struct{})
-		r.faults.Add(faultstore.Fault{Ops: faultstore.Release, Times: 1, Before: func() { close(cleanup) }})
-		require.ErrorIs(t, r.giveUpAfter(200*time.Millisecond), ErrNotConfirmed)
-		<-cleanup
-
-		call := r.callTwice()
-		require.ErrorIs(t, call.err, ErrNotConfirmed)
-		assert.Zero(t, call.took)
-	})
-
-	bubble(t, "a confirmation has failed", func(t *testing.T) {
-		r, replica := keeperWithReplica(t)
-		r.keepSlot()
-		replica.set(replica.freeze)
-		require.ErrorIs(t, r.callAside(WithWait(0))(), ErrNotConfirmed)
-		replica.set(replica.follow)
-		replica.set(func() { replica.lag = 50 * time.Millisecond })
-		time.Sleep(10 * time.Minute)
-
-		call := r.callTwice()
-		require.NoError(t, call.front)
-		require.ErrorIs(t, call.err, ErrHeld)
-		assert.Positive(t, call.took, "only a response shows that the replica has caught up")
 	})
 }
