@@ -197,26 +197,9 @@ func TestSetReportsNoFailureThatIsOver(t *testing.T) {
 		require.ErrorIs(t, call.err, ErrHeld)
 	})
 
-	for request, leaves := range map[string]time.Duration{"a survey": setLatency / 2, "an Acquire": 3 * setLatency / 2} {
-		onKeeper(t, request+" has succeeded after its caller left", func(t *testing.T, r *keeperRig) {
-			r.suffer(down)
-			require.Error(t, r.giveUpAfter(leaves))
-			time.Sleep(time.Minute)
-
-			call := r.callTwice()
-			require.ErrorIs(t, call.err, ErrHeld)
-			assert.Zero(t, call.took)
-		})
-	}
-
-	onKeeper(t, "a survey has succeeded during the backoff", func(t *testing.T, r *keeperRig) {
-		r.inject(down)
-		require.ErrorIs(t, r.callAside(WithWait(0))(), errDown)
-		r.heal()
-		ctx, cancel := context.WithTimeout(t.Context(), setLatency/2)
-		defer cancel()
-		_, err := r.slots.TryLock(ctx)
-		require.ErrorIs(t, err, context.DeadlineExceeded)
+	onKeeper(t, "a grant has arrived after its caller left", func(t *testing.T, r *keeperRig) {
+		r.suffer(down)
+		require.Error(t, r.giveUpAfter(3*setLatency/2))
 		time.Sleep(time.Minute)
 
 		call := r.callTwice()
@@ -308,15 +291,15 @@ func TestSetReportsAFaultThatLasts(t *testing.T) {
 		require.ErrorIs(t, r.giveUpAfter(setLatency/2), ErrUnavailable)
 	})
 
-	onKeeper(t, "a survey succeeds while an Acquire hangs", func(t *testing.T, r *keeperRig) {
-		r.suffer(failedRequests["an Acquire fails"])
-		r.inject(hungRequests["an Acquire hangs"])
-		require.Error(t, r.giveUpAfter(100*time.Millisecond))
-		time.Sleep(200 * time.Millisecond) // the Acquire is overdue now, so the next call causes a survey
-		require.Error(t, r.giveUpAfter(setLatency/2))
-		time.Sleep(setLatency)
+	onKeeper(t, "only the surveys succeed", func(t *testing.T, r *keeperRig) {
+		r.inject(failedRequests["an Acquire fails"])
+		require.ErrorIs(t, r.callAside(WithWait(0))(), errDown)
 
-		require.ErrorIs(t, r.giveUpAfter(setLatency/2), ErrUnavailable)
+		// Each call leaves before the response to its survey.
+		for _, pause := range []time.Duration{setLatency, time.Minute, time.Minute} {
+			time.Sleep(pause)
+			require.ErrorIs(t, r.giveUpAfter(setLatency/2), ErrUnavailable)
+		}
 	})
 
 	onKeeper(t, "a call arrives during the cleanup of a canceled request", func(t *testing.T, r *keeperRig) {
