@@ -312,3 +312,41 @@ func TestSetReportsAFaultThatLasts(t *testing.T) {
 		require.ErrorIs(t, r.giveUpAfter(200*time.Millisecond), ErrUnavailable)
 	})
 }
+
+// allReserved is a store whose surveys find each name reserved for a waiter, but none held.
+type allReserved struct{ *setStore }
+
+func (allReserved) Survey(context.Context, []string) (store.Survey, error) {
+	return store.Survey{}, nil
+}
+
+func TestSetNamesNoHolderThatItDoesNotKnow(t *testing.T) {
+	bubble(t, "a survey has found neither a free name nor a holder", func(t *testing.T) {
+		r := &keeperRig{rig: newRig(t)}
+		r.store = &setStore{Store: r.mem}
+		r.inject(hungRequests["an Acquire hangs"])
+		r.slots = r.on(allReserved{r.store}, Config{}).Counted("job", 2)
+
+		require.ErrorIs(t, r.giveUpAfter(100*time.Millisecond), ErrUnavailable)
+		assert.Positive(t, r.store.hits.Load())
+	})
+
+	bubble(t, "the holder has left during a fault, and the process has no slot", func(t *testing.T) {
+		r := &keeperRig{rig: newRig(t)}
+		r.store = &setStore{Store: r.mem}
+		r.heal()
+		r.slots = r.on(r.store, Config{}).Counted("job", 1)
+		holder := mustLock(t, r.healthy(Config{}), "job")
+		require.ErrorIs(t, r.callAside(WithWait(0))(), ErrHeld)
+
+		r.inject(failedRequests["a survey fails"])
+		require.ErrorIs(t, r.callAside(WithWait(0))(), errDown)
+		require.NoError(t, holder.Unlock())
+		r.heal()
+		time.Sleep(100 * time.Millisecond) // the backoff ends, but the queue still exists
+
+		require.Error(t, r.giveUpAfter(3*setLatency/2)) // its grant arrives too late
+		time.Sleep(10 * setLatency)
+		require.ErrorIs(t, r.giveUpAfter(setLatency/2), ErrUnavailable)
+	})
+}
