@@ -19,12 +19,14 @@ func (q *setQueue) confirmationCanceled() bool {
 	return errors.Is(q.last, ErrNotConfirmed) && errors.Is(q.last, context.Canceled)
 }
 
-// reportFault tells the rules whether a fault may still last.
+// reportFault tells the rules whether only a response can show if a fault is over.
 func (q *setQueue) reportFault() {
 	switch {
 	case q.hasRefusal(), q.confirmationCanceled():
 		q.rules.Faulted = false
 	case q.rules.AwaitsReplicas(): // a pending confirmation neither begins a fault nor ends one
+	case isOverdue(q.asked, maxGrace):
+		q.rules.Faulted = false // the store hangs now, and callers would pile up until the request times out
 	default:
 		q.rules.Faulted = true
 	}

@@ -83,12 +83,16 @@ func (l *waitList) latestReason(asked time.Time, limit time.Duration) error {
 		return err
 	}
 
-	overdue := !asked.IsZero() && time.Since(asked) >= limit
-	storeIsSlow := overdue && !isBusy(l.last)
+	storeIsSlow := isOverdue(asked, limit) && !isBusy(l.last)
 	if l.last == nil || storeIsSlow {
 		return &store.UnavailableError{Op: "acquire", Err: errNoResponse}
 	}
 	return l.last
+}
+
+// isOverdue reports whether the store has owed a response for at least limit. asked is as for [waitList.latestReason].
+func isOverdue(asked time.Time, limit time.Duration) bool {
+	return !asked.IsZero() && time.Since(asked) >= limit
 }
 
 // explain adds advice to the error of a request that has timed out. It returns other errors unchanged.

@@ -69,7 +69,7 @@ func (s *setStore) Release(ctx context.Context, claims []store.Claim) ([]store.R
 	return s.Store.Release(ctx, claims)
 }
 
-// keeperRig is a process that keeps all but one of the slots of a semaphore.
+// keeperRig is a process with a semaphore. In [onKeeper], it keeps all but one of the slots.
 type keeperRig struct {
 	*rig
 	store *setStore
@@ -197,6 +197,16 @@ func TestSetReportsNoFailureThatIsOver(t *testing.T) {
 		require.ErrorIs(t, call.err, ErrHeld)
 	})
 
+	onKeeper(t, "the store is slow", func(t *testing.T, r *keeperRig) {
+		r.suffer(down)
+		slow := func(context.Context) error { time.Sleep(900 * time.Millisecond); return nil }
+		r.inject(setFaults{survey: slow, acquire: slow})
+
+		call := r.callTwice()
+		require.NoError(t, call.front)
+		require.ErrorIs(t, call.err, ErrHeld)
+	})
+
 	onKeeper(t, "a grant has arrived after its caller left", func(t *testing.T, r *keeperRig) {
 		r.suffer(down)
 		require.Error(t, r.giveUpAfter(3*setLatency/2))
@@ -291,6 +301,20 @@ func TestSetReportsAFaultThatLasts(t *testing.T) {
 		require.ErrorIs(t, r.giveUpAfter(setLatency/2), ErrUnavailable)
 	})
 
+	onKeeper(t, "surplus calls do not pile up behind a request that hangs", func(t *testing.T, r *keeperRig) {
+		r.suffer(failedRequests["a survey fails"])
+		r.inject(setFaults{survey: hangsUntilCanceled, acquire: hangsUntilCanceled})
+		front := r.callAside(WithWait(0))
+		early := r.callAside(WithWait(0))
+		time.Sleep(time.Second)
+
+		began := time.Now()
+		require.ErrorIs(t, r.callAside(WithWait(0))(), ErrUnavailable)
+		require.ErrorIs(t, early(), ErrUnavailable)
+		assert.Zero(t, time.Since(began))
+		require.ErrorIs(t, front(), ErrUnavailable)
+	})
+
 	onKeeper(t, "only the surveys succeed", func(t *testing.T, r *keeperRig) {
 		r.inject(failedRequests["an Acquire fails"])
 		require.ErrorIs(t, r.callAside(WithWait(0))(), errDown)
@@ -343,10 +367,13 @@ func TestSetNamesNoHolderThatItDoesNotKnow(t *testing.T) {
 		require.ErrorIs(t, r.callAside(WithWait(0))(), errDown)
 		require.NoError(t, holder.Unlock())
 		r.heal()
-		time.Sleep(100 * time.Millisecond) // the backoff ends, but the queue still exists
+		time.Sleep(100 * time.Millisecond) // the backoff ends, but the queue lingers for 500 ms
 
-		require.Error(t, r.giveUpAfter(3*setLatency/2)) // its grant arrives too late
-		time.Sleep(10 * setLatency)
-		require.ErrorIs(t, r.giveUpAfter(setLatency/2), ErrUnavailable)
+		require.ErrorIs(t, r.giveUpAfter(3*setLatency/2), errDown, "the queue still knows the fault")
+		time.Sleep(10 * setLatency) // the grant arrives too late, and is released
+
+		err := r.giveUpAfter(setLatency / 2) // before any response
+		require.ErrorIs(t, err, ErrUnavailable)
+		assert.NotErrorIs(t, err, ErrHeld)
 	})
 }
