@@ -19,13 +19,13 @@ func (q *setQueue) confirmationCanceled() bool {
 	return errors.Is(q.last, ErrNotConfirmed) && errors.Is(q.last, context.Canceled)
 }
 
-// reportFault tells the rules whether only a response can show if a fault is over.
+// reportFault tells the rules whether callers that cannot get a name must still wait for a response.
 func (q *setQueue) reportFault() {
 	switch {
 	case q.hasRefusal(), q.confirmationCanceled():
 		q.rules.Faulted = false
 	case q.rules.AwaitsReplicas(): // a pending confirmation neither begins a fault nor ends one
-	case isOverdue(q.asked, maxGrace):
+	case isOverdue(q.asked, maxGrace), isOverdue(q.rules.OldestBid(), maxGrace): // surveys reset asked even if a bid hangs
 		q.rules.Faulted = false // the store hangs now, and callers would pile up until the request times out
 	default:
 		q.rules.Faulted = true

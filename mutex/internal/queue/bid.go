@@ -166,6 +166,15 @@ func (s *Set) Confirming(b *Bid) { b.moveTo(&s.flight.confirming) }
 // AwaitsReplicas reports whether the replicas have yet to confirm a grant.
 func (s *Set) AwaitsReplicas() bool { return s.flight.confirming.Len() > 0 }
 
+// OldestBid returns when the oldest bid that awaits the store's response was sent, or the zero time if there is none.
+func (s *Set) OldestBid() time.Time {
+	oldest := cmp.Or(s.flight.overdue.Front(), s.flight.awaited.Front())
+	if oldest == nil {
+		return time.Time{}
+	}
+	return oldest.Value.(*Bid).sent
+}
+
 // Bid returns the bid for a name, or nil if no bid for that name is in flight or waiting in line.
 func (s *Set) Bid(name string) *Bid { return s.bids[name] }
 

@@ -2,9 +2,7 @@ package scenario_test
 
 import (
 	"context"
-	"fmt"
 	"io"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,134 +12,7 @@ import (
 
 	. "github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
-	"github.com/aaravsoft/leasehold/store/memory"
 )
-
-// setFault decides what becomes of a request. It returns nil to let the request through.
-type setFault func(context.Context) error
-
-func failsWith(err error) setFault { return func(context.Context) error { return err } }
-
-func hangsUntilCanceled(ctx context.Context) error {
-	<-ctx.Done()
-	return unclearError(ctx.Err())
-}
-
-// setFaults has the fault of each kind of request, or nil. Renewals always work, so a slot can be kept through any fault.
-type setFaults struct{ survey, acquire, release setFault }
-
-const setLatency = 2 * time.Millisecond
-
-// setStore is a store with the latency setLatency, whose faults a test can change.
-type setStore struct {
-	*memory.Store
-	faults atomic.Pointer[setFaults]
-	hits   atomic.Int64
-}
-
-func (s *setStore) request(ctx context.Context, fault setFault) error {
-	time.Sleep(setLatency)
-	if fault == nil {
-		return nil
-	}
-	s.hits.Add(1)
-	return fault(ctx)
-}
-
-func (s *setStore) Survey(ctx context.Context, names []string) (store.Survey, error) {
-	if err := s.request(ctx, s.faults.Load().survey); err != nil {
-		return store.Survey{}, err
-	}
-	return s.Store.Survey(ctx, names)
-}
-
-func (s *setStore) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
-	if err := s.request(ctx, s.faults.Load().acquire); err != nil {
-		return store.Lease{}, err
-	}
-	return s.Store.Acquire(ctx, c)
-}
-
-func (s *setStore) Release(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
-	if err := s.request(ctx, s.faults.Load().release); err != nil {
-		return nil, err
-	}
-	return s.Store.Release(ctx, claims)
-}
-
-// keeperRig is a process with a semaphore. In [onKeeper], it keeps all but one of the slots.
-type keeperRig struct {
-	*rig
-	store *setStore
-	slots *Set
-	size  int
-	kept  *Guard // one of the slots
-}
-
-// onKeeper runs f for a small and a large semaphore.
-func onKeeper(t *testing.T, name string, f func(*testing.T, *keeperRig)) {
-	t.Helper()
-	for _, slots := range []int{2, 17} {
-		bubble(t, fmt.Sprintf("%s/%d slots", name, slots), func(t *testing.T) {
-			r := &keeperRig{rig: newRig(t), size: slots}
-			r.store = &setStore{Store: r.mem}
-			r.heal()
-			r.slots = r.on(r.store, Config{}).Counted("job", slots)
-			for range slots - 1 {
-				g, err := r.slots.Lock(t.Context())
-				require.NoError(t, err)
-				defer g.Unlock()
-				r.kept = g
-			}
-			time.Sleep(time.Minute)
-
-			defer r.heal()
-			f(t, r)
-		})
-	}
-}
-
-func (r *keeperRig) inject(faults setFaults) { r.store.faults.Store(&faults) }
-func (r *keeperRig) heal()                   { r.inject(setFaults{}) }
-
-// giveUpAfter makes a call whose context ends after d.
-func (r *keeperRig) giveUpAfter(d time.Duration) error {
-	ctx, cancel := context.WithTimeout(r.t.Context(), d)
-	defer cancel()
-	return r.slots.Do(ctx, workFor(0))
-}
-
-// suffer lets one call give up during a fault, and ends the fault when that call's requests have ended.
-func (r *keeperRig) suffer(faults setFaults) {
-	r.inject(faults)
-	require.Error(r.t, r.giveUpAfter(200*time.Millisecond))
-	time.Sleep(2 * time.Second)
-	require.Positive(r.t, r.store.hits.Load())
-	r.heal()
-}
-
-// callAside starts a call, and returns a function that waits for its result.
-func (r *keeperRig) callAside(opts ...Option) func() error {
-	result := make(chan error, 1)
-	go func() { result <- r.slots.Do(context.Background(), workFor(time.Second), opts...) }()
-	synctest.Wait()
-	return func() error { return <-result }
-}
-
-// surplusCall is the outcome of a call that cannot get a slot, because the call in front of it takes the last one.
-type surplusCall struct {
-	err   error
-	took  time.Duration
-	front error // the result of the call in front
-}
-
-func (r *keeperRig) callTwice() surplusCall {
-	front := r.callAside(WithWait(0))
-	began := time.Now()
-	_, err := r.slots.TryLock(r.t.Context())
-	took := time.Since(began)
-	return surplusCall{err: err, took: took, front: front()}
-}
 
 var (
 	failedRequests = map[string]setFaults{
@@ -201,10 +72,15 @@ func TestSetReportsNoFailureThatIsOver(t *testing.T) {
 		r.suffer(down)
 		slow := func(context.Context) error { time.Sleep(900 * time.Millisecond); return nil }
 		r.inject(setFaults{survey: slow, acquire: slow})
+		front := r.callAside(WithWait(0))
+		time.Sleep(850 * time.Millisecond)
+		duringSurvey := r.callAside(WithWait(0))
+		time.Sleep(900 * time.Millisecond)
+		duringAcquire := r.callAside(WithWait(0))
 
-		call := r.callTwice()
-		require.NoError(t, call.front)
-		require.ErrorIs(t, call.err, ErrHeld)
+		require.NoError(t, front())
+		require.ErrorIs(t, duringSurvey(), ErrHeld)
+		require.ErrorIs(t, duringAcquire(), ErrHeld)
 	})
 
 	onKeeper(t, "a grant has arrived after its caller left", func(t *testing.T, r *keeperRig) {
@@ -301,20 +177,6 @@ func TestSetReportsAFaultThatLasts(t *testing.T) {
 		require.ErrorIs(t, r.giveUpAfter(setLatency/2), ErrUnavailable)
 	})
 
-	onKeeper(t, "surplus calls do not pile up behind a request that hangs", func(t *testing.T, r *keeperRig) {
-		r.suffer(failedRequests["a survey fails"])
-		r.inject(setFaults{survey: hangsUntilCanceled, acquire: hangsUntilCanceled})
-		front := r.callAside(WithWait(0))
-		early := r.callAside(WithWait(0))
-		time.Sleep(time.Second)
-
-		began := time.Now()
-		require.ErrorIs(t, r.callAside(WithWait(0))(), ErrUnavailable)
-		require.ErrorIs(t, early(), ErrUnavailable)
-		assert.Zero(t, time.Since(began))
-		require.ErrorIs(t, front(), ErrUnavailable)
-	})
-
 	onKeeper(t, "only the surveys succeed", func(t *testing.T, r *keeperRig) {
 		r.inject(failedRequests["an Acquire fails"])
 		require.ErrorIs(t, r.callAside(WithWait(0))(), errDown)
@@ -335,6 +197,32 @@ func TestSetReportsAFaultThatLasts(t *testing.T) {
 		r.inject(hungRequests["a survey hangs"])
 		require.ErrorIs(t, r.giveUpAfter(200*time.Millisecond), ErrUnavailable)
 	})
+}
+
+func TestSurplusCallsDoNotPileUpBehindAHungRequest(t *testing.T) {
+	for earlier, faults := range map[string]setFaults{
+		"a failure": failedRequests["a survey fails"],
+		"a timeout": hungRequests["an Acquire hangs"], // the next request is then expected to be slow too
+	} {
+		for name, hang := range hungRequests {
+			onKeeper(t, "after "+earlier+", "+name, func(t *testing.T, r *keeperRig) {
+				r.inject(faults)
+				require.ErrorIs(t, r.callAside(WithWait(0))(), ErrUnavailable)
+				time.Sleep(time.Minute)
+
+				r.inject(hang)
+				front := r.callAside(WithWait(0))
+				early := r.callAside(WithWait(0))
+				time.Sleep(time.Second + 2*setLatency)
+
+				began := time.Now()
+				require.ErrorIs(t, r.callAside(WithWait(0))(), ErrUnavailable)
+				require.ErrorIs(t, early(), ErrUnavailable)
+				assert.Zero(t, time.Since(began))
+				require.ErrorIs(t, front(), ErrUnavailable)
+			})
+		}
+	}
 }
 
 // allReserved is a store whose surveys find each name reserved for a waiter, but none held.
