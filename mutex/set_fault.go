@@ -19,14 +19,23 @@ func (q *setQueue) confirmationCanceled() bool {
 	return errors.Is(q.last, ErrNotConfirmed) && errors.Is(q.last, context.Canceled)
 }
 
+// stalled reports whether a request hangs, or has waited for too long in the concurrency limiter.
+func (q *setQueue) stalled() bool {
+	// The response to a survey resets q.asked, even while a bid hangs.
+	hangs := isOverdue(q.asked, maxGrace) || isOverdue(q.rules.OldestBid(), maxGrace)
+
+	const responded = true // so that a short wait in the limiter does not count
+	return hangs || q.client.limiter.KeepsBack(time.Now(), &q.callers.Ticket, responded)
+}
+
 // reportFault tells the rules whether callers that cannot get a name must still wait for a response.
 func (q *setQueue) reportFault() {
 	switch {
 	case q.hasRefusal(), q.confirmationCanceled():
 		q.rules.Faulted = false
 	case q.rules.AwaitsReplicas(): // a pending confirmation neither begins a fault nor ends one
-	case isOverdue(q.asked, maxGrace), isOverdue(q.rules.OldestBid(), maxGrace): // surveys reset asked even if a bid hangs
-		q.rules.Faulted = false // the store hangs now, and callers would pile up until the request times out
+	case q.stalled():
+		q.rules.Faulted = false // the delay is the reason now, and callers would pile up until the request times out
 	default:
 		q.rules.Faulted = true
 	}

@@ -167,6 +167,7 @@ func (s *Set) Confirming(b *Bid) { b.moveTo(&s.flight.confirming) }
 func (s *Set) AwaitsReplicas() bool { return s.flight.confirming.Len() > 0 }
 
 // OldestBid returns when the oldest bid that awaits the store's response was sent, or the zero time if there is none.
+// It ignores canceled bids.
 func (s *Set) OldestBid() time.Time {
 	oldest := cmp.Or(s.flight.overdue.Front(), s.flight.awaited.Front())
 	if oldest == nil {

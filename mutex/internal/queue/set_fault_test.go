@@ -43,6 +43,25 @@ func TestSetIsDormantWhileItOnlyHolds(t *testing.T) {
 	assert.True(t, s.Dormant(now.Add(time.Second)))
 }
 
+func TestOldestBid(t *testing.T) {
+	began := time.Unix(1e9, 0)
+	s := setOfTwo(t, began, false)
+	assert.Zero(t, s.OldestBid())
+
+	s.Join(began, &Caller{})
+	require.True(t, s.Next(began).Survey)
+	s.Surveyed(began, store.Survey{Free: s.names})
+	first := s.Next(began).Ask
+	assert.Equal(t, began, s.OldestBid())
+
+	later := began.Add(time.Second)
+	require.NotNil(t, s.Next(later).Ask, "the first bid is overdue, so the caller tries the other name")
+	assert.Equal(t, began, s.OldestBid())
+
+	s.Refused(later, first, &store.HeldError{})
+	assert.Equal(t, later, s.OldestBid())
+}
+
 func TestSurplusCallerLeavesAsSoonAsThereIsAReason(t *testing.T) {
 	for name, test := range map[string]struct {
 		holds, faulted bool

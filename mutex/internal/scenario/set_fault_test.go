@@ -3,6 +3,7 @@ package scenario_test
 import (
 	"context"
 	"io"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -223,6 +224,48 @@ func TestSurplusCallsDoNotPileUpBehindAHungRequest(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestSurplusCallsDoNotPileUpBehindTheLimiter(t *testing.T) {
+	// limited returns a semaphore of two slots that keeps one of them, and whose last request has failed. Its client allows
+	// one request in flight, and a request for another name occupies that place for the given time.
+	limited := func(t *testing.T, occupied time.Duration) *keeperRig {
+		r := &keeperRig{rig: newRig(t)}
+		r.store = &setStore{Store: r.mem}
+		r.heal()
+		client := r.on(r.store, Config{MaxInFlight: 1})
+		r.slots = client.Counted("job", 2)
+		r.keepSlot()
+		r.suffer(failedRequests["a survey fails"])
+
+		r.inject(setFaults{acquire: func(context.Context) error { time.Sleep(occupied); return nil }})
+		var other sync.WaitGroup
+		other.Go(func() { assert.NoError(t, client.Do(context.Background(), "other", workFor(0))) })
+		t.Cleanup(other.Wait)
+		time.Sleep(2 * setLatency)
+		r.heal()
+		return r
+	}
+
+	bubble(t, "a long wait in the limiter", func(t *testing.T) {
+		r := limited(t, 5*time.Second)
+		front := r.callAside()
+		early := r.callAside(WithWait(0))
+		time.Sleep(time.Second)
+
+		began := time.Now()
+		require.ErrorIs(t, r.callAside(WithWait(0))(), ErrUnavailable)
+		require.ErrorIs(t, early(), ErrUnavailable)
+		assert.Zero(t, time.Since(began))
+		require.NoError(t, front())
+	})
+
+	bubble(t, "a short wait in the limiter", func(t *testing.T) {
+		call := limited(t, 20*time.Millisecond).callTwice()
+		require.NoError(t, call.front)
+		require.ErrorIs(t, call.err, ErrHeld)
+		assert.Greater(t, call.took, 20*time.Millisecond)
+	})
 }
 
 // allReserved is a store whose surveys find each name reserved for a waiter, but none held.
