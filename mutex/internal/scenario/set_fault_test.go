@@ -254,8 +254,10 @@ func TestSurplusCallsDoNotPileUpBehindTheLimiter(t *testing.T) {
 		time.Sleep(time.Second)
 
 		began := time.Now()
-		require.ErrorIs(t, r.callAside(WithWait(0))(), ErrUnavailable)
-		require.ErrorIs(t, early(), ErrUnavailable)
+		for _, err := range []error{r.callAside(WithWait(0))(), early()} {
+			require.ErrorIs(t, err, ErrUnavailable)
+			assert.ErrorContains(t, err, "no response yet")
+		}
 		assert.Zero(t, time.Since(began))
 		require.NoError(t, front())
 	})
