@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -32,21 +33,44 @@ type lossyServer struct {
 	start       func(t *testing.T) (dsn string) // The server listens on all addresses of the private network.
 	endsSession time.Duration                   // how soon it ends a dead session
 	keepsIdle   bool                            // an idle connection has to survive an outage, because the server would not notice its end
+
+	// sessions returns the sessions of a route that the server has to end if their client is gone.
+	sessions func(t require.TestingT, r route, dsn string) []string
 }
 
 var lossyServers = []lossyServer{
-	{name: "PostgreSQL", endsSession: 30 * time.Second, start: func(t *testing.T) string {
+	{name: "PostgreSQL", endsSession: 30 * time.Second, sessions: usedSessions, start: func(t *testing.T) string {
 		return pgtest.Start(t, "listen_addresses = '0.0.0.0'").DSN()
 	}},
-	{name: "PgBouncer", endsSession: 30 * time.Second, keepsIdle: true, start: func(t *testing.T) string {
+	{name: "PgBouncer", endsSession: 30 * time.Second, keepsIdle: true, sessions: allSessions, start: func(t *testing.T) string {
 		const advised = "tcp_keepidle = 5\ntcp_keepintvl = 2\ntcp_user_timeout = 25000"
 		return pgtest.Start(t).Bouncer(t, advised, "listen_addr = 0.0.0.0", "max_client_conn = 500")
 	}},
-	{name: "MySQL", endsSession: time.Minute, keepsIdle: true, start: func(t *testing.T) string {
+	{name: "MySQL", endsSession: time.Minute, keepsIdle: true, sessions: allSessions, start: func(t *testing.T) string {
 		// The store's own limit of five minutes is too long to wait for, so package mysql has a test for its value.
 		server := mysqltest.Start(t, "--bind-address=0.0.0.0", "--wait-timeout=40")
 		return mysqltest.URL(server.Address(), server.Database(t))
 	}},
+}
+
+func allSessions(t require.TestingT, r route, _ string) []string { return r.sockets(t, "src") }
+
+// usedSessions returns the last statement of each PostgreSQL session of a route that has received one.
+//
+// The store asks for keepalives with a session's first statement. If a fault cuts off a login before that, only the
+// server's own TCP settings end the session. Any fault can do so, because the clients also connect in the background.
+func usedSessions(t require.TestingT, r route, dsn string) []string {
+	ctx := r.t.Context()
+	conn, err := pgx.Connect(ctx, dsn)
+	require.NoError(t, err)
+	defer conn.Close(ctx)
+
+	const used = "SELECT query FROM pg_stat_activity WHERE application_name = $1 AND query <> '' AND pid <> pg_backend_pid()"
+	rows, err := conn.Query(ctx, used, r.name())
+	require.NoError(t, err)
+	lastStatements, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	require.NoError(t, err)
+	return lastStatements
 }
 
 type networkFault struct {
@@ -112,12 +136,15 @@ func TestPacketLoss(t *testing.T) {
 	for number, row := range lossyRows() {
 		t.Run(row.server.name+"/"+row.fault.name+"/"+row.activity, func(t *testing.T) {
 			t.Parallel()
-			process := rerun(t, rowVar+"="+strconv.Itoa(number), rowDSNVar+"="+dsns[row.server.name])
+			dsn := dsns[row.server.name]
+			process := rerun(t, rowVar+"="+strconv.Itoa(number), rowDSNVar+"="+dsn)
 			output, err := process.CombinedOutput()
 			assert.NoError(t, err, "%s", output)
 
 			// The process has exited, so any session that remains is dead.
-			noneLeft := func(c *assert.CollectT) { assert.Empty(c, route{t, number}.sockets(c, "src"), "dead sessions") }
+			noneLeft := func(c *assert.CollectT) {
+				assert.Empty(c, row.server.sessions(c, route{t, number}, dsn), "dead sessions")
+			}
 			require.EventuallyWithT(t, noneLeft, row.server.endsSession, time.Second)
 		})
 	}
@@ -153,8 +180,9 @@ var firstCalls = map[string]func(t *testing.T, locks *mutex.Client, name string)
 }
 
 // check is the process of a row. It has a client for each of the first calls, so that no call clears the way for another.
-func (row lossyRow) check(t *testing.T, r route, dsn string) {
-	dsn = strings.Replace(dsn, "127.0.0.1", r.register(), 1)
+func (row lossyRow) check(t *testing.T, r route, directDSN string) {
+	t.Setenv("PGAPPNAME", r.name())
+	dsn := strings.Replace(directDSN, "127.0.0.1", r.register(), 1)
 	cfg := leasehold.Config{Mutex: mutex.Config{TTL: row.fault.ttl, Renew: 2 * time.Second}}
 	if row.activity == "idle" {
 		cfg = leasehold.Config{}
@@ -194,7 +222,7 @@ func (row lossyRow) check(t *testing.T, r route, dsn string) {
 		traffic.Go(func() { _ = waiter.Do(ctx, held[0].Name(), doNothing) })
 	}
 
-	require.NotEmpty(t, r.sockets(t, "dst"))
+	require.NotEmpty(t, row.server.sessions(t, r, directDSN))
 	mustReuse := row.server.keepsIdle && row.fault.name == "outage" && row.activity == "idle"
 	neverLocked := []string{"Holder", "Health", "TryLock"} // A lock can start a sweep that runs into the next outage.
 	for range row.fault.times {

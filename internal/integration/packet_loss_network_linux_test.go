@@ -74,6 +74,9 @@ type route struct {
 
 const serverName = "database"
 
+// name identifies the route in nftables, and its sessions in pg_stat_activity.
+func (r route) name() string { return fmt.Sprint("route", r.number) }
+
 // address returns the server's first address, or with n = 2 its address after a failover.
 func (r route) address(n int) string { return fmt.Sprintf("127.1.%d.%d", r.number, n) }
 
@@ -97,7 +100,7 @@ func (r route) sockets(t require.TestingT, end string) (found []string) {
 	return found
 }
 
-func (r route) table() string { return fmt.Sprint("table ip route", r.number) }
+func (r route) table() string { return "table ip " + r.name() }
 
 // dropPackets drops all packets to and from the server's first address until restore is called.
 func (r route) dropPackets() (restore func()) {
