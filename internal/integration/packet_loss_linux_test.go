@@ -193,6 +193,7 @@ func (row lossyRow) check(t *testing.T, r route, directDSN string) {
 	defer traffic.Wait()
 	defer stop()
 
+	clients := map[string]*mutex.Client{}
 	calls := map[string]func() error{}
 	connections := map[string][]string{} // those that each client has opened before the fault
 	var held []*mutex.Guard
@@ -200,6 +201,7 @@ func (row lossyRow) check(t *testing.T, r route, directDSN string) {
 		name := fmt.Sprint(r.number, "/", method)
 		ofOthers := r.sockets(t, "dst")
 		locks := open(t, dsn, cfg)
+		clients[method] = locks
 		calls[method] = prepare(t, locks, name)
 		connections[method] = without(r.sockets(t, "dst"), ofOthers)
 
@@ -247,9 +249,10 @@ func (row lossyRow) check(t *testing.T, r route, directDSN string) {
 
 	if mustReuse {
 		// During a request, the kernel must still give up before the call's own timeout, or a failover would be slow.
+		// The client must be one that has never locked, because a sweep could occupy its idle connection.
 		restore := r.dropPackets()
 		defer restore()
-		err := calls["TryLock"]()
+		_, err := clients["Holder"].TryLock(t.Context(), "unreachable")
 		kernelGaveUp := errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, io.ErrUnexpectedEOF) // pgx may read once more
 		assert.True(t, kernelGaveUp, err)
 	}
