@@ -19,13 +19,14 @@ func (q *setQueue) confirmationCanceled() bool {
 	return errors.Is(q.last, ErrNotConfirmed) && errors.Is(q.last, context.Canceled)
 }
 
-// stalled reports whether a request hangs, or has waited for too long in the concurrency limiter.
+// stalled reports whether a request hangs, or has waited for too long for the replicas or in the concurrency limiter.
 func (q *setQueue) stalled() bool {
 	// The response to a survey resets q.asked, even while a bid hangs.
 	hangs := isOverdue(q.asked, maxGrace) || isOverdue(q.rules.OldestBid(), maxGrace)
+	replicasLag := isOverdue(q.rules.OldestUnconfirmed(), maxGrace)
 
 	const responded = true // so that a short wait in the limiter does not count
-	return hangs || q.client.limiter.KeepsBack(time.Now(), &q.callers.Ticket, responded)
+	return hangs || replicasLag || q.client.limiter.KeepsBack(time.Now(), &q.callers.Ticket, responded)
 }
 
 // reportFault tells the rules whether callers that cannot get a name must still wait for a response.
@@ -33,9 +34,9 @@ func (q *setQueue) reportFault() {
 	switch {
 	case q.hasRefusal(), q.confirmationCanceled():
 		q.rules.Faulted = false
-	case q.rules.AwaitsReplicas(): // a pending confirmation neither begins a fault nor ends one
 	case q.stalled():
 		q.rules.Faulted = false // the delay is the reason now, and callers would pile up until the request times out
+	case q.rules.AwaitsReplicas(): // a pending confirmation neither begins a fault nor ends one
 	default:
 		q.rules.Faulted = true
 	}

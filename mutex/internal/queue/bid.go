@@ -169,11 +169,18 @@ func (s *Set) AwaitsReplicas() bool { return s.flight.confirming.Len() > 0 }
 // OldestBid returns when the oldest bid that awaits the store's response was sent, or the zero time if there is none.
 // It ignores canceled bids.
 func (s *Set) OldestBid() time.Time {
-	oldest := cmp.Or(s.flight.overdue.Front(), s.flight.awaited.Front())
-	if oldest == nil {
+	return sentAt(cmp.Or(s.flight.overdue.Front(), s.flight.awaited.Front()))
+}
+
+// OldestUnconfirmed is like [Set.OldestBid] for the bid that has waited longest for the replicas.
+func (s *Set) OldestUnconfirmed() time.Time { return sentAt(s.flight.confirming.Front()) }
+
+// sentAt returns when the bid in an element of [flight] was sent, or the zero time if e is nil.
+func sentAt(e *list.Element) time.Time {
+	if e == nil {
 		return time.Time{}
 	}
-	return oldest.Value.(*Bid).sent
+	return e.Value.(*Bid).sent
 }
 
 // Bid returns the bid for a name, or nil if no bid for that name is in flight or waiting in line.

@@ -115,3 +115,33 @@ func TestSetWithReplicasTellsAConfirmationFromAFault(t *testing.T) {
 		assert.Positive(t, call.took, "only a response shows that the replica has caught up")
 	})
 }
+
+func TestSurplusCallsDoNotPileUpBehindAConfirmation(t *testing.T) {
+	for earlier, fail := range map[string]func(*keeperRig, *pair){
+		"an Acquire has failed": func(r *keeperRig, _ *pair) {
+			r.faults.Clear()
+			r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Times: 1, Fail: downError(errDown)})
+		},
+		"a confirmation has failed": func(_ *keeperRig, replica *pair) { replica.set(replica.freeze) },
+	} {
+		bubble(t, earlier, func(t *testing.T) {
+			r, replica := keeperWithReplica(t, 2)
+			r.keepSlot()
+			fail(r, replica)
+			require.ErrorIs(t, r.callAside(WithWait(0))(), ErrUnavailable)
+			replica.set(replica.follow)
+			time.Sleep(time.Minute)
+
+			replica.set(func() { replica.lag = 5 * time.Second })
+			front := r.callAside(WithWait(0))
+			early := r.callAside(WithWait(0))
+			time.Sleep(time.Second + setLatency)
+
+			began := time.Now()
+			require.ErrorIs(t, r.callAside(WithWait(0))(), ErrNotConfirmed)
+			require.ErrorIs(t, early(), ErrNotConfirmed)
+			assert.Zero(t, time.Since(began))
+			require.NoError(t, front())
+		})
+	}
+}
