@@ -161,7 +161,11 @@ func (s *Set) ask(now, since time.Time, b *Bid, c *Caller, p *Plan) {
 }
 
 // Confirming reports that the store has granted the bid, but the replicas do not show it yet.
-func (s *Set) Confirming(b *Bid) { b.moveTo(&s.flight.confirming) }
+func (s *Set) Confirming(b *Bid) {
+	if b.stage != &s.flight.confirming { // each check of the replicas calls Confirming, and the bid must keep its place
+		b.moveTo(&s.flight.confirming)
+	}
+}
 
 // AwaitsReplicas reports whether the replicas have yet to confirm a grant.
 func (s *Set) AwaitsReplicas() bool { return s.flight.confirming.Len() > 0 }

@@ -62,6 +62,26 @@ func TestOldestBid(t *testing.T) {
 	assert.Equal(t, later, s.OldestBid())
 }
 
+func TestOldestUnconfirmed(t *testing.T) {
+	began := time.Unix(1e9, 0)
+	later := began.Add(time.Second)
+	s := setOfTwo(t, began, false)
+	s.Join(began, &Caller{})
+	require.True(t, s.Next(began).Survey)
+	s.Surveyed(began, store.Survey{Free: s.names})
+	first := s.Next(began).Ask
+	second := s.Next(later).Ask
+	assert.Zero(t, s.OldestUnconfirmed())
+
+	for _, checked := range []*Bid{first, second, first} {
+		s.Confirming(checked)
+		assert.Equal(t, began, s.OldestUnconfirmed())
+	}
+
+	s.Granted(later, first)
+	assert.Equal(t, later, s.OldestUnconfirmed())
+}
+
 func TestSurplusCallerLeavesAsSoonAsThereIsAReason(t *testing.T) {
 	for name, test := range map[string]struct {
 		holds, faulted bool
