@@ -10,8 +10,8 @@ import (
 //
 //	router.With(AdaptChi(perAccount)).Post("/accounts/{id}/pay", pay)
 //
-// It decodes the path values, so that each account has one lock however a client spells its ID. The handler should read its
-// parameters with r.PathValue too. chi.URLParam may return them percent-encoded: see [DecodeParam].
+// It decodes the path values, which the middleware's name function then parses. The handler should read its parameters with
+// r.PathValue too. chi.URLParam may return them percent-encoded: see [DecodeParam].
 func AdaptChi(lock func(http.Handler) http.Handler) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		locked := lock(next)

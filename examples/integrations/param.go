@@ -5,8 +5,8 @@ import (
 	"net/url"
 )
 
-// DecodeParam returns the decoded value of a path parameter from echo or chi. Use it wherever a lock's name is built from
-// such a parameter.
+// DecodeParam returns the decoded value of a path parameter from echo or chi. Call it before you parse an ID for a
+// lock's name.
 //
 // Both routers match on URL.RawPath if it is set, and then leave the parameters percent-encoded. Without decoding,
 // "ann@example.com" and "ann%40example.com" would be two locks for one account. If RawPath is not set, the value is already

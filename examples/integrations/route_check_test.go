@@ -18,6 +18,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/examples/integrations"
 	"github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/mutex/mutexhttp"
 	"github.com/aaravsoft/leasehold/mutex/mutextest"
 )
 
@@ -32,7 +33,7 @@ func checkRoute(t testing.TB, newRouter setup) {
 		kit.Lose("account/42") // fails the test unless the lock is held
 		stopped = ctx.Err() != nil
 	})
-	request := httptest.NewRequest(http.MethodPost, "/accounts/4%32", nil) // 42, percent-encoded
+	request := httptest.NewRequest(http.MethodPost, "/accounts/04%32", nil) // 042, percent-encoded
 	response := httptest.NewRecorder()
 	router.ServeHTTP(response, request)
 	if !stopped {
@@ -101,7 +102,7 @@ func TestRouteCheckAcceptsALockInTheHandler(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			checkRoute(t, func(locks *mutex.Client, work func(context.Context)) http.Handler {
 				return router(func(r *http.Request, id string) {
-					guard, err := locks.Lock(r.Context(), "account/"+id)
+					guard, err := locks.Lock(r.Context(), accountLock(id))
 					require.NoError(t, err)
 					defer guard.Unlock()
 					work(guard.Context())
@@ -128,6 +129,10 @@ func TestRouteCheckAcceptsGinsContextWithFallback(t *testing.T) {
 var wrongSetups = map[string]setup{
 	"no lock": func(_ *mutex.Client, work func(context.Context)) http.Handler {
 		return muxRoute(handlerOf(work))
+	},
+	"an ID that is not parsed": func(locks *mutex.Client, work func(context.Context)) http.Handler {
+		lock := mutexhttp.Middleware(locks, func(r *http.Request) string { return "account/" + r.PathValue("id") })
+		return muxRoute(lock(handlerOf(work)))
 	},
 	"the middleware around the router": func(locks *mutex.Client, work func(context.Context)) http.Handler {
 		return perAccount(locks)(muxRoute(handlerOf(work)))

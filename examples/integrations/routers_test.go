@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -103,7 +104,16 @@ func post(router http.Handler) *httptest.ResponseRecorder {
 
 // perAccount returns a middleware that locks the account in the path.
 func perAccount(locks *mutex.Client) func(http.Handler) http.Handler {
-	return mutexhttp.Middleware(locks, func(r *http.Request) string { return "account/" + r.PathValue("id") })
+	return mutexhttp.Middleware(locks, func(r *http.Request) string { return accountLock(r.PathValue("id")) })
+}
+
+// accountLock returns the name of an account's lock, or "" if id is not a number.
+func accountLock(id string) string {
+	account, err := strconv.Atoi(id)
+	if err != nil {
+		return ""
+	}
+	return "account/" + strconv.Itoa(account)
 }
 
 func TestRouters(t *testing.T) {

@@ -4,6 +4,7 @@ package invoice
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/aaravsoft/leasehold/mutex"
@@ -19,8 +20,8 @@ type Batch struct {
 }
 
 // Run sends count invoices. If ctx is canceled or the lock is lost, it stops before the next invoice.
-func (b *Batch) Run(ctx context.Context, customer string, count int) (sent int, err error) {
-	err = b.Locks.Do(ctx, "invoices/"+customer, func(ctx context.Context) error {
+func (b *Batch) Run(ctx context.Context, customer int64, count int) (sent int, err error) {
+	err = b.Locks.Do(ctx, "invoices/"+strconv.FormatInt(customer, 10), func(ctx context.Context) error {
 		for ; sent < count; sent++ {
 			if ctx.Err() != nil {
 				return fmt.Errorf("stopped after %d of %d: %w", sent, count, context.Cause(ctx))

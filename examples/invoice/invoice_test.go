@@ -21,11 +21,11 @@ func TestRun(t *testing.T) {
 				time.Sleep(time.Minute) // longer than a lease: the heartbeat keeps it
 				return nil
 			}}
-			sent, err := b.Run(t.Context(), "acme", 3)
+			sent, err := b.Run(t.Context(), 7, 3)
 			require.NoError(t, err)
 			require.Equal(t, 3, sent)
 
-			guard, err := locks.TryLock(t.Context(), "invoices/acme")
+			guard, err := locks.TryLock(t.Context(), "invoices/7")
 			require.NoError(t, err)
 			require.NoError(t, guard.Unlock())
 		})
@@ -35,11 +35,11 @@ func TestRun(t *testing.T) {
 		kit := mutextest.New(t, mutex.Config{})
 		b := invoice.Batch{Locks: kit.Client, Send: func(_ context.Context, number int) error {
 			if number == 2 {
-				kit.Lose("invoices/acme")
+				kit.Lose("invoices/7")
 			}
 			return nil
 		}}
-		sent, err := b.Run(t.Context(), "acme", 3)
+		sent, err := b.Run(t.Context(), 7, 3)
 		require.ErrorIs(t, err, mutex.ErrLost)
 		require.Equal(t, 2, sent)
 	})
@@ -47,9 +47,9 @@ func TestRun(t *testing.T) {
 	t.Run("returns ErrHeld if another process holds the lock", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { // the wait takes no real time
 			kit := mutextest.New(t, mutex.Config{})
-			kit.Hold("invoices/acme")
+			kit.Hold("invoices/7")
 			b := invoice.Batch{Locks: kit.Client}
-			_, err := b.Run(t.Context(), "acme", 1)
+			_, err := b.Run(t.Context(), 7, 1)
 			require.ErrorIs(t, err, mutex.ErrHeld)
 		})
 	})

@@ -1,6 +1,7 @@
 package repotest
 
 import (
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -10,28 +11,33 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 )
 
-// TestSamplesHandleALostLock runs the tests in testdata/printed on the text that the manual prints. They share one
-// program without a database driver, because linking takes most of the time.
-func TestSamplesHandleALostLock(t *testing.T) {
+// TestPrintedSamples runs the tests in testdata/printed on the text that the manual prints. They share one program
+// without a database driver, because linking takes most of the time.
+func TestPrintedSamples(t *testing.T) {
 	t.Parallel()
 	pace.SkipUnlessExhaustive(t) // it needs a compiler
-	godoc := strings.ReplaceAll(read(t, "mutex/client_default.go"), "\n//\t", "\n")
 	printed := strings.NewReplacer(
 		"WORKER", partitionWorker(t),
 		"README", settleIn(t, read(t, "README.md")),
 		"TUTORIAL", settleIn(t, read(t, tutorialPage)),
-		"GODOC", settleIn(t, godoc),
+		"GODOC", settleIn(t, uncommented(t, "mutex/client_default.go")),
+		"MANUAL_MIDDLEWARE", middlewareIn(t, read(t, "docs/using.md")),
+		"PACKAGE_MIDDLEWARE", middlewareIn(t, uncommented(t, "mutex/mutexhttp/middleware.go")),
 	).Replace(printedSamples)
 
-	dir := t.TempDir()
-	args := []string{"test", "-v", "-vet=off", "-ldflags=-s", "-timeout=1m", write(t, dir, "printed.go", withImports(t, printed))}
-	for _, name := range []string{"worker_test.go", "handler_test.go"} {
-		args = append(args, write(t, dir, name, read(t, "internal/repotest/testdata/printed/"+name)))
-	}
-
-	out := output(t, root, "go", args...)
+	out := testPrinted(t, ".", printed, "worker_test.go", "handler_test.go")
 	require.Contains(t, out, "--- PASS: TestWorker")
 	require.Contains(t, out, "--- PASS: TestHandler")
+}
+
+// testPrinted runs files of testdata/printed on the declarations, with the dependencies of the module in moduleDir.
+func testPrinted(t *testing.T, moduleDir, declarations string, tests ...string) string {
+	dir := t.TempDir()
+	args := []string{"test", "-v", "-vet=off", "-ldflags=-s", "-timeout=1m", write(t, dir, "printed.go", withImports(t, declarations))}
+	for _, name := range tests {
+		args = append(args, write(t, dir, name, read(t, "internal/repotest/testdata/printed/"+name)))
+	}
+	return output(t, filepath.Join(root, moduleDir), "go", args...)
 }
 
 // printedSamples declares the samples under the names that the tests in testdata/printed use.
@@ -44,6 +50,11 @@ var handlers = map[string]http.HandlerFunc{
 	"readme":   README,
 	"tutorial": TUTORIAL,
 	"godoc":    GODOC,
+}
+
+var middlewares = map[string]func(*mutex.Client) func(http.Handler) http.Handler{
+	"manual": func(locks *mutex.Client) func(http.Handler) http.Handler { return MANUAL_MIDDLEWARE },
+	"godoc":  func(locks *mutex.Client) func(http.Handler) http.Handler { return PACKAGE_MIDDLEWARE },
 }
 `
 
@@ -64,6 +75,20 @@ func partitionWorker(t *testing.T) string {
 	_, section, _ := strings.Cut(read(t, "docs/recipes.md"), "\n## Partitions")
 	found := goBlock.FindStringSubmatch(section)
 	require.NotNil(t, found, "the recipe for partitions has moved")
+	return found[1]
+}
+
+// uncommented returns a Go file in which the code blocks of comments begin at the left margin.
+func uncommented(t *testing.T, file string) string {
+	return strings.ReplaceAll(read(t, file), "\n//\t", "\n")
+}
+
+var middlewareCall = regexp.MustCompile(`(?ms)^perAccount := (.*?^\}\))`)
+
+// middlewareIn returns the call of mutexhttp.Middleware in text.
+func middlewareIn(t *testing.T, text string) string {
+	found := middlewareCall.FindStringSubmatch(text)
+	require.NotNil(t, found, "the middleware has moved")
 	return found[1]
 }
 

@@ -7,6 +7,7 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/mutex/mutexhttp"
@@ -18,13 +19,19 @@ func ExampleMiddleware() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	perAccount := mutexhttp.Middleware(locks, func(r *http.Request) string { return "account/" + r.PathValue("id") })
+	perAccount := mutexhttp.Middleware(locks, func(r *http.Request) string {
+		id, err := strconv.Atoi(r.PathValue("id")) // so that "7" and "07" share one lock
+		if err != nil {
+			return "" // an empty name gets the status 400
+		}
+		return "account/" + strconv.Itoa(id)
+	})
 	mux := http.NewServeMux()
 	mux.Handle("POST /accounts/{id}", perAccount(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintln(w, "paid")
 	})))
 
-	for _, path := range []string{"/accounts/42", "/accounts/42%20"} {
+	for _, path := range []string{"/accounts/42", "/accounts/forty-two"} {
 		response := httptest.NewRecorder()
 		mux.ServeHTTP(response, httptest.NewRequest(http.MethodPost, path, nil))
 		fmt.Print(response.Code, " ", response.Body)

@@ -44,7 +44,7 @@ func TestTraceShowsWaitHoldAndWork(t *testing.T) {
 		require.NoError(t, err)
 		go request(t.Context(), s, http.MethodPost, "/settle/42")
 		time.Sleep(time.Second)
-		assert.Equal(t, "settled\n", request(t.Context(), s, http.MethodPost, "/settle/42"))
+		assert.Equal(t, "settled\n", request(t.Context(), s, http.MethodPost, "/settle/042"), "another spelling of the ID")
 		require.NoError(t, s.locks.Close(t.Context()))
 		assert.Equal(t, `POST /settle/{invoice} 3s
   leasehold.wait 0s

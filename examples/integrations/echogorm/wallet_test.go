@@ -31,8 +31,8 @@ func newWallet(t *testing.T, dsn string, locks *mutex.Client) Wallet {
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, pool.Close()) })
 	require.NoError(t, db.AutoMigrate(&Account{}))
-	require.NoError(t, db.Save(&Account{ID: "42", Cents: 100}).Error)
-	return Wallet{Locks: locks, DB: db, Approve: func(context.Context, string) error { return nil }}
+	require.NoError(t, db.Save(&Account{ID: 42, Cents: 100}).Error)
+	return Wallet{Locks: locks, DB: db, Approve: func(context.Context, int) error { return nil }}
 }
 
 func balance(t *testing.T, w Wallet) int64 {
@@ -41,9 +41,9 @@ func balance(t *testing.T, w Wallet) int64 {
 	return account.Cents
 }
 
-// pay debits account 42. It percent-encodes the first digit, as a client may.
+// pay debits account 42. It adds a leading zero and percent-encodes a digit, as a client may.
 func pay(ctx context.Context, w Wallet) *httptest.ResponseRecorder {
-	response, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/accounts/%342/pay", strings.NewReader(`{"cents": 30}`))
+	response, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/accounts/0%342/pay", strings.NewReader(`{"cents": 30}`))
 	r.Header.Set("Content-Type", "application/json")
 	w.Routes().ServeHTTP(response, r.WithContext(ctx))
 	return response
@@ -60,11 +60,11 @@ func TestPay(t *testing.T) {
 		"free": {func(*mutextest.Kit, *Wallet) {}, http.StatusOK, false, 70},
 		"held": {func(kit *mutextest.Kit, _ *Wallet) { kit.Hold("account/42") }, http.StatusConflict, true, 100},
 		"denied": {func(_ *mutextest.Kit, w *Wallet) {
-			w.Approve = func(context.Context, string) error { return echo.ErrNotFound }
+			w.Approve = func(context.Context, int) error { return echo.ErrNotFound }
 		}, http.StatusNotFound, false, 100},
 		"down": {func(kit *mutextest.Kit, _ *Wallet) { kit.Outage() }, http.StatusServiceUnavailable, true, 100},
 		"lost": {func(kit *mutextest.Kit, w *Wallet) {
-			w.Approve = func(context.Context, string) error { kit.Lose("account/42"); return nil }
+			w.Approve = func(context.Context, int) error { kit.Lose("account/42"); return nil }
 		}, http.StatusServiceUnavailable, false, 100},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -83,7 +83,7 @@ func TestPay(t *testing.T) {
 		w := newWallet(t, dsn, mutextest.New(t, mutex.Config{}).Client)
 		request, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		w.Approve = func(ctx context.Context, _ string) error {
+		w.Approve = func(ctx context.Context, _ int) error {
 			cancel()
 			<-ctx.Done()
 			return echo.ErrGatewayTimeout.WithInternal(sql.ErrTxDone)

@@ -27,9 +27,9 @@ func newWallet(t *testing.T, dsn string, locks *mutex.Client) Wallet {
 	db, err := pgxpool.New(t.Context(), dsn)
 	require.NoError(t, err)
 	t.Cleanup(db.Close)
-	_, err = db.Exec(t.Context(), `DROP TABLE IF EXISTS accounts; CREATE TABLE accounts AS SELECT text '42' AS id, 100::bigint AS cents`)
+	_, err = db.Exec(t.Context(), `DROP TABLE IF EXISTS accounts; CREATE TABLE accounts AS SELECT 42::bigint AS id, 100::bigint AS cents`)
 	require.NoError(t, err)
-	return Wallet{Locks: locks, DB: db, Approve: func(context.Context, string) error { return nil }}
+	return Wallet{Locks: locks, DB: db, Approve: func(context.Context, int) error { return nil }}
 }
 
 func balance(t *testing.T, w Wallet) (cents int64) {
@@ -37,8 +37,9 @@ func balance(t *testing.T, w Wallet) (cents int64) {
 	return cents
 }
 
+// pay debits account 42. It adds a leading zero, as a client may.
 func pay(w Wallet) *httptest.ResponseRecorder {
-	response, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/accounts/42/pay", strings.NewReader(`{"cents": 30}`))
+	response, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/accounts/042/pay", strings.NewReader(`{"cents": 30}`))
 	r.Header.Set("Content-Type", "application/json")
 	w.Routes().ServeHTTP(response, r)
 	return response
@@ -56,10 +57,10 @@ func TestPay(t *testing.T) {
 		"held": {func(kit *mutextest.Kit, _ *Wallet) { kit.Hold("account/42") }, http.StatusConflict, true, 100},
 		"down": {func(kit *mutextest.Kit, _ *Wallet) { kit.Outage() }, http.StatusServiceUnavailable, true, 100},
 		"lost": {func(kit *mutextest.Kit, w *Wallet) {
-			w.Approve = func(context.Context, string) error { kit.Lose("account/42"); return nil }
+			w.Approve = func(context.Context, int) error { kit.Lose("account/42"); return nil }
 		}, http.StatusServiceUnavailable, false, 100},
 		"lost, and the work has its own error": {func(kit *mutextest.Kit, w *Wallet) {
-			w.Approve = func(context.Context, string) error {
+			w.Approve = func(context.Context, int) error {
 				kit.Lose("account/42")
 				return errTooLow
 			}

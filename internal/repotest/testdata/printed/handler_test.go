@@ -1,4 +1,4 @@
-// Package printed tests samples of the manual. TestSamplesHandleALostLock adds a file with their text, and runs the tests.
+// Package printed tests samples of the manual. The tests in printed_test.go add a file with their text, and run these.
 package printed
 
 import (
@@ -21,7 +21,7 @@ import (
 // The handlers use these variables. No request gets as far as the database.
 var (
 	db     *sql.DB
-	verify func(ctx context.Context, id string) error
+	verify func(ctx context.Context, id int) error
 )
 
 func captureLog() *bytes.Buffer {
@@ -86,13 +86,59 @@ func TestHandlerReportsWhyItsWorkFailed(t *testing.T) {
 	}
 }
 
+// assertOneLock checks that no spelling of 42 reaches the work, which responds with 500, and that another ID does.
+func assertOneLock(t *testing.T, handler http.Handler, malformed int) {
+	for id, status := range map[string]int{
+		"42":   http.StatusConflict,
+		"042":  http.StatusConflict,
+		"+42":  http.StatusConflict,
+		"42.0": malformed,
+		"42 ":  malformed,
+		"":     malformed,
+		"43":   http.StatusInternalServerError,
+	} {
+		request := httptest.NewRequest(http.MethodPost, "/", nil)
+		request.SetPathValue("id", id)
+		response := httptest.NewRecorder()
+		handler.ServeHTTP(response, request)
+		assert.Equal(t, status, response.Code, "the ID %q", id)
+	}
+}
+
+func TestHandlerGivesAnIDOneLock(t *testing.T) {
+	verify = func(context.Context, int) error { return errors.New("declined") }
+	for page, settle := range handlers {
+		t.Run(page, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				kit := mutextest.New(t, mutex.Config{})
+				mutex.SetDefault(kit.Client)
+				kit.Hold("invoice/42")
+				assertOneLock(t, settle, http.StatusNotFound)
+			})
+		})
+	}
+}
+
+func TestMiddlewareGivesAnIDOneLock(t *testing.T) {
+	work := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
+	for page, perAccount := range middlewares {
+		t.Run(page, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				kit := mutextest.New(t, mutex.Config{})
+				kit.Hold("account/42")
+				assertOneLock(t, perAccount(kit.Client)(work), http.StatusBadRequest)
+			})
+		})
+	}
+}
+
 // post sends a request whose work begins with the fault.
 func post(t *testing.T, settle http.HandlerFunc, inject fault, work task) *httptest.ResponseRecorder {
 	kit := mutextest.New(t, mutex.Config{})
 	mutex.SetDefault(kit.Client)
 	ctx, cancelRequest := context.WithCancel(t.Context())
 	defer cancelRequest()
-	verify = func(ctx context.Context, _ string) error {
+	verify = func(ctx context.Context, _ int) error {
 		inject(kit, cancelRequest)
 		return work(ctx, kit.Client)
 	}
