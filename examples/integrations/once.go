@@ -12,7 +12,10 @@ import (
 	"github.com/aaravsoft/leasehold/mutex"
 )
 
-// Once returns [mutex.Client.Once] as a task for a scheduler.
+// Once returns [mutex.Client.Once] as a task for a scheduler. Each job needs a name of its own.
+//
+// The task does not know its schedule, so an instance that is later than hold repeats the tick. The sample in
+// examples/schedulers.md shows how to skip such a tick, and how to schedule in UTC.
 func Once(
 	locks *mutex.Client,
 	name string,

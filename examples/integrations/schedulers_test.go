@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/mutex/mutextest"
 	"github.com/aaravsoft/leasehold/store/memory"
 )
 
@@ -52,15 +53,17 @@ func TestSchedulers(t *testing.T) {
 			task := Once(i.locks, "report", hold, i.work)
 			return i.cron(cron.FuncJob(func() { _ = task(context.Background()) }))
 		},
-		"cron, JobWrapper": func(_ *testing.T, i instance) func() {
-			once := CronOnce(i.locks, "report", hold, cron.DefaultLogger)
-			return i.cron(cron.NewChain(once).Then(cron.FuncJob(i.job)))
+		"cron, CronOnce": func(_ *testing.T, i instance) func() {
+			return i.cron(CronOnce(i.locks, "report", hold, cron.DefaultLogger, cron.FuncJob(i.job)))
 		},
 		"gocron, Once": func(t *testing.T, i instance) func() {
 			return i.gocron(t, Once(i.locks, "report", hold, i.work))
 		},
-		"gocron, Locker": func(t *testing.T, i instance) func() {
-			return i.gocron(t, i.work, gocron.WithDistributedLocker(GocronLocker{i.locks, hold}))
+		"gocron, GocronOnce": func(t *testing.T, i instance) func() {
+			s, stop := i.startGocron(t)
+			_, err := GocronOnce(s, i.locks, "report", hold, gocron.CronJob(schedule, false), gocron.NewTask(i.job))
+			require.NoError(t, err)
+			return stop
 		},
 		"gocron, Elector": func(t *testing.T, i instance) func() {
 			elector := &GocronElector{}
@@ -92,6 +95,28 @@ func TestSchedulers(t *testing.T) {
 	}
 }
 
+func TestGocronJobsOfOneFunctionHaveSeparateLocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := mutextest.New(t, mutex.Config{}).Client
+		var exported sync.Map
+		export := func(shop string) { exported.Store(shop, true) }
+		s, stop := instance{}.startGocron(t)
+		defer stop()
+
+		shops := []string{"north", "south"}
+		for _, shop := range shops {
+			_, err := GocronOnce(s, locks, "export/"+shop, hold, gocron.CronJob(schedule, false), gocron.NewTask(export, shop))
+			require.NoError(t, err)
+		}
+		time.Sleep(interval + time.Second)
+
+		for _, shop := range shops {
+			_, ran := exported.Load(shop)
+			require.True(t, ran, shop)
+		}
+	})
+}
+
 func (i instance) work(context.Context) error {
 	i.job()
 	return nil
@@ -119,12 +144,18 @@ func (s aheadSchedule) Next(now time.Time) time.Time {
 }
 
 func (i instance) gocron(t *testing.T, task func(context.Context) error, options ...gocron.SchedulerOption) (stop func()) {
+	s, stop := i.startGocron(t, options...)
+	_, err := s.NewJob(gocron.CronJob(schedule, false), gocron.NewTask(task))
+	require.NoError(t, err)
+	return stop
+}
+
+// startGocron starts a scheduler that has no jobs yet.
+func (i instance) startGocron(t *testing.T, options ...gocron.SchedulerOption) (s gocron.Scheduler, stop func()) {
 	s, err := gocron.NewScheduler(append(options, gocron.WithClock(aheadClock{clockwork.NewRealClock(), i.ahead}))...)
 	require.NoError(t, err)
-	_, err = s.NewJob(gocron.CronJob(schedule, false), gocron.NewTask(task), gocron.WithName("report"))
-	require.NoError(t, err)
 	s.Start()
-	return func() { require.NoError(t, s.Shutdown()) }
+	return s, func() { require.NoError(t, s.Shutdown()) }
 }
 
 // aheadClock is the clock of a process whose clock is ahead.
