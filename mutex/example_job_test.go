@@ -19,7 +19,7 @@ func ExampleClient_Once() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		ran, err := locks.Once(context.Background(), "daily report", 10*time.Minute, func(context.Context) error {
+		ran, err := locks.Once(context.Background(), "daily report", 4*time.Hour, func(context.Context) error {
 			fmt.Println(instance, "sends the report")
 			return nil
 		})
@@ -38,7 +38,7 @@ func ExampleWithReopenOnFailure() {
 	defer locks.Close(context.Background())
 	for _, result := range []error{errors.New("the mail server is down"), nil, nil} {
 		report := func(context.Context) error { return result }
-		fmt.Println(locks.Once(context.Background(), "daily report", time.Hour, report, mutex.WithReopenOnFailure()))
+		fmt.Println(locks.Once(context.Background(), "daily report", 4*time.Hour, report, mutex.WithReopenOnFailure()))
 	}
 	// Output:
 	// true the mail server is down
@@ -55,7 +55,7 @@ func ExampleClient_History() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	_, _ = worker.Once(ctx, "daily report", time.Hour, func(context.Context) error {
+	_, _ = worker.Once(ctx, "daily report", 4*time.Hour, func(context.Context) error {
 		return errors.New("the mail server is down")
 	})
 	_ = worker.Close(ctx)
@@ -83,13 +83,13 @@ func ExampleClient_Pause() {
 	if err := locks.Pause(ctx, "daily report", 72*time.Hour, "moving the archive"); err != nil {
 		log.Fatal(err)
 	}
-	ran, _ := locks.Once(ctx, "daily report", time.Hour, report)
+	ran, _ := locks.Once(ctx, "daily report", 4*time.Hour, report)
 	fmt.Println("ran during the pause:", ran)
 
 	if err := locks.Resume(ctx, "daily report"); err != nil {
 		log.Fatal(err)
 	}
-	ran, _ = locks.Once(ctx, "daily report", time.Hour, report)
+	ran, _ = locks.Once(ctx, "daily report", 4*time.Hour, report)
 	fmt.Println("ran after the pause:", ran)
 	// Output:
 	// ran during the pause: false

@@ -30,6 +30,20 @@ func TestPrintedSamples(t *testing.T) {
 	require.Contains(t, out, "--- PASS: TestHandler")
 }
 
+// TestPrintedIntegrations is like TestPrintedSamples, for the samples that need a scheduler or a router.
+func TestPrintedIntegrations(t *testing.T) {
+	t.Parallel()
+	pace.SkipUnlessExhaustive(t) // it needs a compiler
+	printed := strings.NewReplacer(
+		"SCHEDULERS", samples(t, "examples/schedulers.md")[0],
+		"WITHDRAW", samples(t, "examples/integrations/README.md")[0],
+	).Replace(printedIntegrations)
+
+	out := testPrinted(t, "examples/integrations", printed, "schedulers_test.go", "echo_test.go")
+	require.Contains(t, out, "--- PASS: TestSchedulers")
+	require.Contains(t, out, "--- PASS: TestEcho")
+}
+
 // testPrinted runs files of testdata/printed on the declarations, with the dependencies of the module in moduleDir.
 func testPrinted(t *testing.T, moduleDir, declarations string, tests ...string) string {
 	dir := t.TempDir()
@@ -56,6 +70,15 @@ var middlewares = map[string]func(*mutex.Client) func(http.Handler) http.Handler
 	"manual": func(locks *mutex.Client) func(http.Handler) http.Handler { return MANUAL_MIDDLEWARE },
 	"godoc":  func(locks *mutex.Client) func(http.Handler) http.Handler { return PACKAGE_MIDDLEWARE },
 }
+`
+
+const printedIntegrations = `
+func schedulers(ctx context.Context, locks *mutex.Client, report func(context.Context) error) (*cron.Cron, gocron.Scheduler, error) {
+	SCHEDULERS
+	return c, s, err
+}
+
+WITHDRAW
 `
 
 // withImports makes a file of the declarations.
