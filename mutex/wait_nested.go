@@ -3,7 +3,6 @@ package mutex
 import (
 	"context"
 	"errors"
-	"reflect"
 
 	"github.com/aaravsoft/leasehold/guard"
 	"github.com/aaravsoft/leasehold/internal/client/link"
@@ -34,40 +33,10 @@ func endsWithGuard(ctx context.Context) bool {
 		return false
 	}
 
-	for g := range guard.Carried(ctx) { // only the first guard, which is the innermost one, is examined
-		// Walk up from ctx to the guard's context. If a parent cannot be found, assume that cancellation gets through.
-		for c := ctx; c != nil && c.Done() != g.Context().Done(); c = parentOf(c) {
-			if c.Done() == nil {
-				return false // no cancellation passes through c
-			}
-		}
-		return true
+	for innermost := range guard.Carried(ctx) {
+		return link.Of(innermost).Cancels(ctx)
 	}
 	return false
-}
-
-// parentOf returns the context that ctx embeds, or nil if there is none. Package context has no function for this, but
-// its cancelable contexts and value contexts embed their parents, as most custom contexts do.
-//
-// [endsWithGuard] needs the parent to tell WithTimeout(WithoutCancel(ctx)) from WithTimeout(ctx). Treating both alike
-// would either reject background work, or let a holder wait for itself.
-func parentOf(ctx context.Context) context.Context {
-	v := reflect.Indirect(reflect.ValueOf(ctx))
-	if v.Kind() != reflect.Struct {
-		return nil
-	}
-
-	field, ok := v.Type().FieldByName("Context")
-	if !ok || !field.Anonymous {
-		return nil
-	}
-
-	embedded, err := v.FieldByIndexErr(field.Index)
-	if err != nil || !embedded.CanInterface() {
-		return nil
-	}
-	parent, _ := reflect.TypeAssert[context.Context](embedded)
-	return parent
 }
 
 // carriers are the waiting callers whose contexts carry the same guard.

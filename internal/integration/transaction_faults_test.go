@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -63,8 +64,15 @@ func startService(t *testing.T, driver string) *service {
 		s.dsn = server.DSN()
 	}
 
-	s.locks = open(t, s.dsn, leasehold.Config{})
-	s.db = s.connect(t, s.dsn)
+	if driver == "sqlite" {
+		path := filepath.Join(t.TempDir(), "app.db")
+		s.dsn = "sqlite:" + path
+		s.locks = open(t, s.dsn, leasehold.Config{})
+		s.db = s.connect(t, path+"?_txlock=immediate&_pragma=busy_timeout(60000)")
+	} else {
+		s.locks = open(t, s.dsn, leasehold.Config{})
+		s.db = s.connect(t, s.dsn)
+	}
 	_, err := s.db.ExecContext(t.Context(), "CREATE TABLE events (n INT)")
 	require.NoError(t, err)
 	return s

@@ -50,6 +50,9 @@ type Guard interface {
 	// the other parts of a composite lock, because this row still blocks a caller when another part is lost.
 	HoldsRow() bool
 
+	// Cancels reports whether this is the innermost guard that ctx carries, and ctx is canceled when the guard's context is.
+	Cancels(ctx context.Context) bool
+
 	// CheckDetachable returns an error of class ErrInvalid if the guard cannot give its lock to a handle.
 	CheckDetachable() error
 

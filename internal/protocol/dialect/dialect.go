@@ -45,6 +45,9 @@ type Rules struct {
 	// FenceIsExclusive reports whether the fences of one lock also wait for each other. It must be set if
 	// FenceBlocksRenewal is true.
 	FenceIsExclusive func() bool
+
+	// MultiPrimary reports whether the database is a cluster in which several nodes write. It may be nil.
+	MultiPrimary func() bool
 }
 
 // Private holds the rules of a store. A store embeds it under an unexported alias, which keeps the rules out of its API.
@@ -79,3 +82,7 @@ func (d Rules) CheckIsolation(level sql.IsolationLevel) error {
 	}
 	return d.Isolation(level)
 }
+
+// FencesConflict reports whether two fences of one row can abort each other. In a multi-primary cluster a fence writes the
+// row, so unrelated transactions under one outer lock would fail, and so would the renewals of that lock.
+func (d Rules) FencesConflict() bool { return d.MultiPrimary != nil && d.MultiPrimary() }

@@ -1,0 +1,56 @@
+package guard
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+)
+
+// fenceInOrder fences the grants in tx, which id identifies. It sorts the slice, because SQL Server's fence is exclusive,
+// so transactions that fenced two locks in different orders could deadlock.
+func fenceInOrder(ctx context.Context, tx any, id txID, grants []*Control) error {
+	slices.SortStableFunc(grants, compareLocks)
+
+	var queues []*fenceQueue // other fences wait in these until this one has finished
+	for i, c := range grants {
+		beginsLock := i == 0 || compareLocks(grants[i-1], c) != 0
+		if beginsLock && c.fenceQueue() != nil {
+			leave := queueToFence(ctx, grants[i:], id)
+			defer leave()
+			queues = append(queues, c.fenceQueue())
+		}
+
+		if err := c.grant.Fence(ctx, tx); err != nil {
+			return err
+		}
+
+		c.fenceQueue().advance(id)
+		for _, q := range queues {
+			q.advance(id)
+		}
+	}
+	return nil
+}
+
+// compareLocks orders two grants by the locks to which they belong. Here, a lock is a single grant, or the parts of a
+// [composite] that have their own grant.
+//
+// The lock with the most rows comes first. A fenced row may block its renewal, so a lock with a short TTL must not stay
+// fenced during the long fence of another lock. Locks of one size follow the order of their names, as [Guard.Fence] asks
+// of applications.
+func compareLocks(a, b *Control) int {
+	aName, aRows := a.lock()
+	bName, bRows := b.lock()
+	return cmp.Or(cmp.Compare(bRows, aRows), strings.Compare(aName, bName))
+}
+
+// lock returns the first name and the number of rows of the lock to which the grant belongs.
+func (c *Control) lock() (name string, rows int) {
+	all := c.composite.Load()
+	if all == nil {
+		return c.grant.Name, 1
+	}
+	own, _ := all.parts()
+	return own[0].grant.Name, len(own)
+}

@@ -1,0 +1,107 @@
+package guard
+
+import (
+	"context"
+	"reflect"
+	"slices"
+)
+
+// This file finds the outer locks of a DoTx, which are the other locks whose loss would cancel its context. The client
+// learns of a loss late, and a cancellation does not recall a commit that was sent. So DoTx fences these locks too.
+
+// outerGrants returns the grants of the outer locks that the guard's DoTx has to fence. The caller must check afterward
+// that the guard's context is still live, because locks that have been unlocked are left out.
+func (g *Guard) outerGrants() []*Control {
+	client := g.control.shared.Client
+	if client == nil || client.Dialect.FencesConflict() {
+		return nil
+	}
+
+	var locks []lockRef
+	for _, outer := range g.cancelers() {
+		// The lock of another client may be in another database.
+		sameClient := outer.control.shared.Client == client
+		if sameClient && outer.key() != g.key() {
+			locks = append(locks, outer.lockRef)
+		}
+	}
+	return grantsOf(locks...)
+}
+
+// cancelers returns the guards whose cancellation reaches the context of g, directly or through other guards.
+func (g *Guard) cancelers() (found []*Guard) {
+	pending := g.directCancelers()
+	for len(pending) > 0 {
+		next := pending[0]
+		pending = pending[1:]
+		if !slices.Contains(found, next) {
+			found = append(found, next)
+			pending = append(pending, next.directCancelers()...)
+		}
+	}
+	return found
+}
+
+// directCancelers returns the guards whose cancellation reaches the context of g without passing another guard.
+func (g *Guard) directCancelers() (guards []*Guard) {
+	parent := g.control.ctx
+	if g.joined != nil {
+		guards = append(guards, g.joined.source)
+		parent = g.joined.caller
+	}
+
+	// [cancelerOf] can be wrong about a context of the application's own type. If that guard has been unlocked while the
+	// work continues, the work is evidently independent of it.
+	outer := cancelerOf(parent)
+	if outer != nil && !outer.hasEnded() {
+		guards = append(guards, outer)
+	}
+	return guards
+}
+
+// hasEnded reports whether the guard's grant has been unlocked, and its context has been canceled. Unlike Err,
+// context.Cause waits for a cancellation that is still on its way to the derived contexts.
+func (g *Guard) hasEnded() bool {
+	return g.control.State().Unlocked && context.Cause(g.control.ctx) != nil
+}
+
+// cancelerOf returns the innermost guard that ctx carries, if ctx is canceled when that guard's context is. It returns nil
+// if ctx carries no guard, or if [context.WithoutCancel] has cut the link.
+func cancelerOf(ctx context.Context) *Guard {
+	g, carried := ctx.Value(guardKey{}).(*Guard)
+	if !carried {
+		return nil
+	}
+
+	// Walk up from ctx to the guard's context. If a parent cannot be found, assume that cancellation gets through.
+	for c := ctx; c != nil && c.Done() != g.Context().Done(); c = parentOf(c) {
+		if c.Done() == nil {
+			return nil // no cancellation passes through c
+		}
+	}
+	return g
+}
+
+// parentOf returns the context that ctx embeds, or nil if there is none. Package context has no function for this, but
+// its cancelable contexts and value contexts embed their parents, as most custom contexts do.
+//
+// [cancelerOf] needs the parent to tell WithTimeout(WithoutCancel(ctx)) from WithTimeout(ctx). Treating both alike would
+// either tie background work to its caller's lock, or take a nested call for background work.
+func parentOf(ctx context.Context) context.Context {
+	v := reflect.Indirect(reflect.ValueOf(ctx))
+	if v.Kind() != reflect.Struct {
+		return nil
+	}
+
+	field, ok := v.Type().FieldByName("Context")
+	if !ok || !field.Anonymous {
+		return nil
+	}
+
+	embedded, err := v.FieldByIndexErr(field.Index)
+	if err != nil || !embedded.CanInterface() {
+		return nil
+	}
+	parent, _ := reflect.TypeAssert[context.Context](embedded)
+	return parent
+}
