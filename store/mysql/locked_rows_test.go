@@ -194,25 +194,24 @@ func TestBlockedNameShowsTheSession(t *testing.T) {
 	require.Contains(t, finding(t, plain, "transactions").Found, `"job" is blocked`)
 }
 
-func TestFenceIgnoresTheSnapshotAndTheDatabaseOfItsTransaction(t *testing.T) {
+func TestFenceIgnoresRenewalsAndTheDatabaseOfItsTransaction(t *testing.T) {
 	h := newHome(t)
 	s := h.open()
 	old := func() *sql.Tx {
 		return h.begin("SELECT COUNT(*) FROM leasehold_leases", "USE "+h.server.Database(t))
 	}
-	before := old()
 	held, grant := h.grant(s, "job")
-	during, stale := old(), old()
+	first, second, stale := old(), old(), old()
 	require.NoError(t, one(s.Renew(t.Context(), []store.Claim{held})))
-	for _, tx := range []*sql.Tx{before, during} { // both at once
+	for _, tx := range []*sql.Tx{first, second} { // both at once
 		require.NoError(t, s.Fence(t.Context(), tx, grant))
 	}
 	h.grant(s, "joa")
 	h.grant(s, "joc")
 	_, err := s.Acquire(t.Context(), claim("job"))
 	require.ErrorIs(t, err, store.ErrHeld, "a refusal does not wait")
-	require.NoError(t, before.Commit())
-	require.NoError(t, during.Commit())
+	require.NoError(t, first.Commit())
+	require.NoError(t, second.Commit())
 
 	require.NoError(t, one(s.Release(t.Context(), []store.Claim{held})))
 	h.grant(s, "job")
