@@ -1,53 +1,109 @@
 package jobs
 
 import (
+	"math/rand/v2"
+	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
-func TestPasswordsAreMasked(t *testing.T) {
+// stored returns what the history keeps of an error.
+func stored(text string) string { return withoutCredentials(withoutURLs(text)) }
+
+func TestTextEndsAtTheFirstCredential(t *testing.T) {
 	for text, want := range map[string]string{
-		`open "postgres://app:s3cr@t@db:5432/x": refused`:    `open "postgres://app:xxxxx@db:5432/x": refused`,
-		`postgres://app:2024#Winter@db/x`:                    `postgres://app:xxxxx@db/x`,
-		`postgres://app:7/Kq2x@db/x`:                         `postgres://app:xxxxx@db/x`,
-		`jdbc:MySQL://app:7?a=b@db/x`:                        `jdbc:MySQL://app:xxxxx@db/x`,
-		`sqlserver://app:1/a@db`:                             `sqlserver://app:xxxxx@db`,
-		`mongodb+srv://app:1/a@db`:                           `mongodb+srv://app:xxxxx@db`,
-		`postgres://app:s3cret@/x`:                           `postgres://app:xxxxx@/x`,
-		`app:ab//cd@/orders`:                                 `app:xxxxx@/orders`,
-		`mysql/app:s3cret@/orders`:                           `mysql/app:xxxxx@/orders`,
-		`redis://:s3cr/t@cache`:                              `redis://:xxxxx@cache`,
-		`postgres://app:1234@db/x`:                           `postgres://app:xxxxx@db/x`,
-		`postgres://app:12a/b?c@[::1]/x`:                     `postgres://app:xxxxx@[::1]/x`,
-		`https://proxy:8443/?to=postgres://app:s3cret@db`:    `https://proxy:8443/?to=postgres://app:xxxxx@db`,
-		`a://u:one@h and b://u:two@h`:                        `a://u:xxxxx@h and b://u:xxxxx@h`,
-		`dial app:s3cret@tcp(db:3306)/orders`:                `dial app:xxxxx@tcp(db:3306)/orders`,
-		`open "app:s3/cr@t@/orders"`:                         `open "app:xxxxx@/orders"`,
-		`host=db password='s3 cret' user=app`:                `host=db password=xxxxx user=app`,
-		`Server=db;PWD={s3;cret};sslpassword=s3cret&a=b`:     `Server=db;PWD=xxxxx;sslpassword=xxxxx&a=b`,
-		`postgres://db:5432/x?user=ada@corp&password=s3cret`: `postgres://db:5432/x?user=ada@corp&password=xxxxx`,
+		`open "postgres://app:s3cr@t@db:5432/x": refused`:                   `open "postgres://app:xxxxx`,
+		`postgres://app:2024#Winter@db/x`:                                   `postgres://app:xxxxx`,
+		`postgres://app:7/Kq2x@db`:                                          `postgres://app:xxxxx`,
+		`postgres://app:s3 cret@db`:                                         `postgres://app:xxxxx`,
+		`postgres://app:1234@db/x`:                                          `postgres://app:xxxxx`,
+		`postgres://:s3cret@/x`:                                             `postgres://:xxxxx`,
+		`MySQL://app:7?a=b@db/x`:                                            `MySQL://app:xxxxx`,
+		`parse "mysql://shop:Tulip/Maple@db/shop": invalid port ":Tulip"`:   `parse "mysql://xxxxx`,
+		`parse "https://shop:Tulip/Maple@api": invalid port ":Tulip"`:       `parse "https://xxxxx`,
+		`dial app:s3cret@tcp(db:3306)/orders`:                               `dial app:xxxxx`,
+		`dial app:12 s3"cret@unix(/run/db)/orders`:                          `dial app:xxxxx`,
+		`app:/s3cret@/orders`:                                               `app:xxxxx`,
+		`app:7/Kq2x@db.internal:5432`:                                       `app:xxxxx`,
+		`scp app:s3cret@backup failed`:                                      `scp app:xxxxx`,
+		`app/s3cret@db:1521/orders`:                                         `app/xxxxx`,
+		"host=db password = 's3\ncret' user=app":                            `host=db password = xxxxx`,
+		`Server=db;PWD={s3;cret};UID=app`:                                   `Server=db;PWD=xxxxx`,
+		`postgres://db:5432/x?sslmode=require&sslpassword=s3cret`:           `postgres://db:5432/x?sslmode=require&sslpassword=xxxxx`,
+		`sqlserver://db?fedauth=x&client secret=s3cret`:                     `sqlserver://db?fedauth=x&client secret=xxxxx`,
+		`AccountName=shop;AccountKey=s3cret==`:                              `AccountName=shop;AccountKey=xxxxx`,
+		`SharedAccessSignature=sv=1&sig=s3cret`:                             `SharedAccessSignature=xxxxx`,
+		`Get "api.example/v1?access_token=s3cret": unsupported scheme`:      `Get "api.example/v1?access_token=xxxxx`,
+		`dial tcp db:5432: cannot log in as app:s3cret@tcp(db:3306)/orders`: `dial tcp db:5432: cannot log in as app:xxxxx`,
 	} {
-		assert.Equal(t, want, withoutPasswords(text))
-		assert.Equal(t, want, withoutPasswords(want), "a record is masked again when it is read")
+		assert.Equal(t, want, stored(text))
+		assert.Equal(t, want, withoutCredentials(want), "a record is masked again when it is read")
 	}
 }
 
-func TestTextWithoutAPasswordStaysWhole(t *testing.T) {
+func TestURLIsReducedToItsHost(t *testing.T) {
+	for text, want := range map[string]string{
+		`Post "https://hooks.example/T01/s3cret": EOF`:      `Post "https://hooks.example": EOF`,
+		`Get "https://api.example:8443?key=s3cret": 502`:    `Get "https://api.example:8443": 502`,
+		`Get "HTTPS://s3cret:***@api.example/v1": 401`:      `Get "HTTPS://api.example": 401`,
+		`clone https://s3cret@git.example/shop.git: denied`: `clone https://git.example: denied`,
+		`wss://[::1]:9000/#s3cret and nats://s3cret@bus`:    `wss://[::1]:9000 and nats://bus`,
+		`redis://:s3cret@cache:6379/0 is down`:              `redis://cache:6379 is down`,
+		`amqp://app:12/Kq2x@broker is down`:                 `amqp://app is down`,
+		`amqp://app:s3@cr/et@broker is down`:                `amqp://xxxxx is down`,
+		`https://proxy/?to=postgres://app:s3cret@db`:        `https://proxy`,
+	} {
+		assert.Equal(t, want, stored(text))
+	}
+}
+
+func TestTextWithoutACredentialStaysWhole(t *testing.T) {
 	for _, text := range []string{
-		`Get "https://packages.example:8443/npm/@shop/cart": 404`,
-		`GET https://db:8443/x: mail ada@example.com: 500`,
-		`https://example.com:8443?to=ada@example.com`,
-		`https://example.com/a:b@c`,
-		`http://[::1]:5173/@vite/client`,
-		`http://[fe80::1%25eth0]/@ada`,
-		`https://example.com/@/main.ts`,
-		`https://example.com:8443/@/main.ts`,
-		`postgres://ada@db:5432/x`,
-		`postgres://a:5432,b:5432/x?user=ada@corp`,
+		`row 7 has no price`,
+		`wrong password for user "shop"`,
+		`duplicate key=42`,
+		`the file of 12:30 was not sent to ada@example.com`,
+		`at 2027-01-05T12:30:45Z, ada@example.com has left`,
+		`dial tcp db.internal:5432: connection refused, so tell ops@example.com`,
+		`dial tcp db:5432: cannot read cache@v2/index: disk full`,
+		`GET https://db:8443: mail ada@example.com: 500`,
+		`postgres://ada@db:5432/x is read-only`,
+		`postgres://[::1]:5432/x is read-only`,
 		`{"url":"http://db:80","by":"ada@example.com"}`,
 		`pull registry:5000/app@sha256:0a1b`,
+		`main.js:12 cannot load @shop/cart`,
+		`open file:///srv/report.csv: no such file`,
 	} {
-		assert.Equal(t, text, withoutPasswords(text))
+		assert.Equal(t, text, stored(text))
+	}
+}
+
+func TestNoPartOfARandomPasswordIsStored(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	pieces := []string{"Qz", "Qz", "77", "/", "@", ":", "#", "?", "&", ";", "=", "%", "(", "'", "!", "é"}
+	for range 1000 {
+		var password strings.Builder
+		for range 1 + random.IntN(6) {
+			password.WriteString(pieces[random.IntN(len(pieces))])
+		}
+		if strings.Contains(":"+password.String(), "://") {
+			continue // such a password reads as the start of a URL
+		}
+
+		for _, form := range []string{
+			"postgres://app:%@db:5432/x", "amqp://app:%@broker", "https://app:%@api/v1", "app:%@tcp(db)/x", "Server=db;Pwd=%;",
+		} {
+			dsn := strings.Replace(form, "%", password.String(), 1)
+			texts := []string{"open " + dsn + ": refused"}
+			if _, err := url.Parse(dsn); err != nil && strings.Contains(dsn, "://") {
+				texts = append(texts, err.Error())
+			}
+			for _, text := range texts {
+				require.NotRegexp(t, "Qz|77|é", stored(text), text)
+			}
+		}
 	}
 }

@@ -186,12 +186,18 @@ func TestCloseWritesTheOutcomesOrReportsThem(t *testing.T) {
 	})
 }
 
-func TestPasswordInAnErrorIsNotStored(t *testing.T) {
+func TestCredentialsAreNotStoredInTheHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		c := r.client(three())
-		_, _ = c.Once(t.Context(), "job", time.Minute, works(0, errors.New("open postgres://app:s3cret@db/x: refused")))
-		assert.Equal(t, "open postgres://app:xxxxx@db/x: refused", history(t, c, "job")[0].Detail)
+		failure := errors.New(`Post "https://hooks.example/s3cret": open postgres://app:s3cret@db/x: refused`)
+		_, err := c.Once(t.Context(), "job", time.Minute, works(0, failure))
+		require.Equal(t, failure, err)
+		assert.Equal(t, `Post "https://hooks.example": open postgres://app:xxxxx`, history(t, c, "job")[0].Detail)
+
+		require.NoError(t, c.Pause(t.Context(), "other", time.Hour, "see https://wiki/42, and use app:s3cret@tcp(db)/x"))
+		assert.Equal(t, "see https://wiki/42, and use app:xxxxx", history(t, c, "other")[0].Detail)
+
 		for row := range r.mem.List(t.Context(), store.Records) {
 			assert.NotContains(t, row.Metadata, "s3cret")
 		}
