@@ -1,10 +1,13 @@
 package health_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -37,15 +40,45 @@ func TestHandler(t *testing.T) {
 	st.Add(faultstore.Fault{Ops: faultstore.All, Fail: &store.UnavailableError{Op: "release", Err: errors.New("connection refused")}})
 	code, body = get(h)
 	require.Equal(t, http.StatusServiceUnavailable, code)
-	require.Contains(t, body, "connection refused")
-	require.Contains(t, body, `"held":1`)
+	require.JSONEq(t, `{"status":"unavailable","error":"store unavailable","breaker":"closed","held":1,"atRisk":0}`, body)
 	st.Clear()
 
 	require.NoError(t, g.Unlock())
 	require.NoError(t, locks.Close(t.Context()))
 	code, body = get(h)
 	require.Equal(t, http.StatusServiceUnavailable, code)
-	require.Contains(t, body, "closed")
+	require.Contains(t, body, `"error":"mutex client closed"`)
+}
+
+func TestOnlyTheLogHasTheMessageOfAnError(t *testing.T) {
+	var log strings.Builder
+	st := faultstore.Wrap(memory.New())
+	locks, err := mutex.New(st, mutex.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	require.NoError(t, err)
+	h := health.Handler(locks)
+
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(canceled, http.MethodGet, "/ready", nil))
+	require.Empty(t, log.String())
+
+	for outage := 1; outage <= 2; outage++ {
+		st.Add(faultstore.Fault{Ops: faultstore.All, Fail: &store.MisconfiguredError{Remedy: "create the user billing"}})
+		for range 3 {
+			_, body := get(h)
+			require.Contains(t, body, `"error":"store misconfigured"`)
+			require.NotContains(t, body, "billing")
+		}
+
+		st.Clear()
+		code, _ := get(h)
+		require.Equal(t, http.StatusOK, code)
+		require.Equal(t, outage, strings.Count(log.String(), "create the user billing"))
+	}
+
+	require.NoError(t, locks.Close(t.Context()))
+	get(h)
+	require.NotContains(t, log.String(), "closed")
 }
 
 func ExampleHandler() {
