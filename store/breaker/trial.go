@@ -1,6 +1,7 @@
 package breaker
 
 import (
+	"cmp"
 	"errors"
 	"sync"
 	"time"
@@ -54,6 +55,7 @@ func (s *Store) admit() *trial {
 	case err == nil:
 		s.notes.reportProbe = report
 		s.notes.probed = now
+		s.notes.firstProbed = cmp.Or(s.notes.firstProbed, now)
 		t.report = report
 	case errors.Is(err, gobreaker.ErrTooManyRequests) && probeOverdue:
 		s.notes.probed = now
