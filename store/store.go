@@ -101,8 +101,9 @@ type Adviser interface {
 }
 
 // Unwrapper is implemented by stores that wrap another one. Every wrapper should implement it, because a client finds
-// the optional interfaces of the inner store through Unwrap. In particular, a wrapper that is neither an Unwrapper nor
-// a [Confirmer] turns off the check of the replicas, so a lock can have two holders after a failover.
+// the optional interfaces of the inner store through Unwrap. If the inner store has replicas, and a wrapper is neither an
+// Unwrapper nor a [Confirmer], the stores of this module refuse the client's locks with [ErrMisconfigured]. They can do so
+// only if the wrapper passes on the context of Acquire, or one that derives from it.
 //
 // Calls of those interfaces bypass the wrapper. A wrapper that changes the names of locks must therefore implement
 // them itself, instead of Unwrap.
