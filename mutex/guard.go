@@ -32,7 +32,7 @@ const (
 
 // FromContext returns the guard with the given name from which ctx is derived. It lets a function that runs inside Do
 // reach its guard, for example to read the fencing token. If there are several such guards, it returns the innermost
-// one.
+// one. The name of a semaphore from [Client.Counted] finds the guard of whichever slot the caller holds.
 //
 // FromContext also returns a guard that has been lost or unlocked, so check the guard's Err method if that matters.
 func FromContext(ctx context.Context, name string) (*Guard, bool) {

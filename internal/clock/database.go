@@ -12,3 +12,6 @@ func DatabaseTime(row store.Lease) time.Time { return row.Expires.Add(-row.Left)
 
 // HeldFor returns how long the lease had been held when the database read the row.
 func HeldFor(row store.Lease) time.Duration { return DatabaseTime(row).Sub(row.Acquired) }
+
+// SinceRenewal returns how long ago the lease had last been renewed or acquired when the database read the row.
+func SinceRenewal(row store.Lease) time.Duration { return DatabaseTime(row).Sub(row.Renewed) }

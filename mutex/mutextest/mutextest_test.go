@@ -70,6 +70,23 @@ func TestKit(t *testing.T) {
 	}
 }
 
+func TestLoseAcceptsTheNameOfASemaphore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		kit := mutextest.New(t, mutex.Config{})
+		kit.Hold("exports")
+		namesake, err := kit.Client.Lock(t.Context(), "exports (2)") // it has the name of a slot, but is a plain lock
+		require.NoError(t, err)
+		defer namesake.Unlock()
+		slot, err := kit.Client.Counted("exports", 3).Lock(t.Context())
+		require.NoError(t, err)
+		defer slot.Unlock()
+
+		kit.Lose("exports")
+		require.ErrorIs(t, slot.Err(), mutex.ErrLost)
+		require.NoError(t, namesake.Err())
+	})
+}
+
 func TestLongOutageLosesLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kit := mutextest.New(t, mutex.Config{})

@@ -16,10 +16,14 @@ type faulty struct {
 	*memory.Store
 	outages atomic.Int64 // the number of outages in progress
 	lose    func(owner string)
+	slotsOf func(semaphore string) []string
 }
 
 // ReportLosses implements [link.LossReporter].
-func (f *faulty) ReportLosses(lose func(owner string)) { f.lose = lose }
+func (f *faulty) ReportLosses(lose func(owner string), slotsOf func(semaphore string) []string) {
+	f.lose = lose
+	f.slotsOf = slotsOf
+}
 
 // Passes implements [store.Passer], which handles need.
 func (f *faulty) Passes(st store.Store) bool { return st == f }

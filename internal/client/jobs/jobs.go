@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/client/humanize"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/handle"
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
@@ -49,6 +50,15 @@ func ShowsHold(held *store.HeldError, hold time.Duration) bool {
 	length := held.Lease.Expires.Sub(held.Lease.Acquired)
 	return mayBeRunning(held) && length >= hold-hold/10
 }
+
+// Unrenewed reports whether the holder in a refusal has neither finished nor renewed its lock for ttl. The holder has then
+// crashed or lost its database, unless its own TTL is longer. The row stays for the rest of the minimum hold.
+func Unrenewed(held *store.HeldError, ttl time.Duration) bool {
+	return mayBeRunning(held) && clock.SinceRenewal(held.Lease) >= ttl
+}
+
+// Crashed explains why a tick is skipped if the run that holds its lock is [Unrenewed].
+const Crashed = "its run has stopped renewing the lock without finishing, so the work of this tick may be incomplete"
 
 // mayBeRunning reports whether the owner in a refusal could be a run that is still working. A job's lock never has a handle.
 func mayBeRunning(held *store.HeldError) bool {

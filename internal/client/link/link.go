@@ -75,6 +75,13 @@ type Shared struct {
 	// Client is set before a caller gets the guard. It is nil if the application has created the guard itself.
 	Client *Client
 
+	// Semaphore is the name of the semaphore if the grant is one of its slots. It is set before a caller gets the guard.
+	Semaphore string
+
+	// Panicked reports whether the calling goroutine is unwinding because the work has panicked. It is set before a caller
+	// gets the guard, and is nil unless the lock is a job.
+	Panicked func() bool
+
 	// AfterUnlock is the last step of each UnlockContext that has its result, and gets the context of that call. The client
 	// uses it to wait until the outcome of a job is stored. It is set before a caller gets the guard, and may be nil.
 	AfterUnlock func(context.Context)
@@ -106,8 +113,9 @@ func (s *Shared) Dialect() dialect.Rules {
 // LossReporter is the store of package mutextest, which ends a guard as soon as a test takes its lock away. With any other
 // store, a client learns of a loss only from its next renewal.
 type LossReporter interface {
-	// ReportLosses is called by mutex.New. lose makes the client lose the lock with the given owner ID.
-	ReportLosses(lose func(owner string))
+	// ReportLosses is called by mutex.New. lose makes the client lose the lock with the given owner ID. slotsOf returns the
+	// names of the slots that the client holds in a semaphore.
+	ReportLosses(lose func(owner string), slotsOf func(semaphore string) []string)
 }
 
 // Tx is the transaction of one DoTx, together with the application's function. The methods are called in the order in
