@@ -29,7 +29,8 @@
 //   - record.go and pause.go define the two stored formats, and redact.go removes passwords from a record.
 //   - recorder.go writes records, with pacer.go for outages, prune.go for old records, and support.go for stores that
 //     do not support them.
-//   - history.go reads records, and run.go describes one run.
+//   - history.go reads records, and run.go describes one run. history_slots.go joins the slots of a job, and
+//     history_overview.go reads many jobs at once.
 //   - operator.go pauses and resumes jobs, and operator_records.go adds the operator's actions to the history.
 //   - jobs.go has the rules for a scheduled run that package mutex and the CLI share.
 package jobs
