@@ -122,6 +122,59 @@ func TestInChromium(t *testing.T) {
 	b.await(`$("#problem").innerText.includes("is not responding")`)
 }
 
+// switchable is a scene that hangs while it is down.
+type switchable struct {
+	scene
+	down atomic.Bool
+}
+
+func (s *switchable) List(ctx context.Context, prefix string) iter.Seq2[store.Lease, error] {
+	if !s.down.Load() {
+		return s.scene.List(ctx, prefix)
+	}
+	return func(yield func(store.Lease, error) bool) {
+		<-ctx.Done()
+		yield(store.Lease{}, ctx.Err())
+	}
+}
+
+func TestOutageBehindALoginInChromium(t *testing.T) {
+	pace.Long(t)
+	b := startBrowser(t)
+	st := &switchable{}
+	for i := range 60 {
+		st.leases = append(st.leases, lease(fmt.Sprint("invoice/", i), "web1", "", 60, 20))
+	}
+	var session atomic.Bool
+	server := httptest.NewServer(behindLogin(dashboard.Handler(st, dashboard.Config{}), &session))
+	t.Cleanup(server.Close)
+	b.emulate(375, 700, "dark")
+	b.open(server.URL + "/login?password=sesame")
+	b.await(`location.pathname == "/admin/locks" && getComputedStyle($("table")).backgroundColor == "rgb(23, 27, 33)"`)
+
+	t.Log("while a request hangs, the bars stop before they look overdue")
+	b.await(`scrollTo(0, 3000), scrollY == 3000`)
+	st.down.Store(true)
+	b.await(`$("#problem").innerText.includes("no response within")`)
+	b.await(`$$("progress").every(bar => bar.value >= 17000)`)
+
+	t.Log("the notice is in view, and says how old the rows are")
+	const inView = `scrollY >= 3000 && $("#problem").getBoundingClientRect().top >= 0 && $("#problem").getBoundingClientRect().bottom < 350`
+	const age = `Number($("#problem").innerText.match(/rows below were read (\d+) seconds ago/)[1])`
+	b.await(inView + ` && $$(".name").length == 60 && (window.first = ` + age + `) >= 5`)
+	b.await(age + ` > first`)
+
+	t.Log("the page recovers by itself")
+	st.down.Store(false)
+	b.await(`$("#problem").innerText == "" && $$(".name").length == 60`)
+
+	t.Log("the end of the session is reported like an outage")
+	session.Store(false)
+	b.await(`scrollTo(0, 3000), /session has expired[^]*rows below were read/.test($("#problem").innerText) && ` + inView)
+	session.Store(true)
+	b.await(`$("#problem").innerText == ""`)
+}
+
 var pictures = flag.String("pictures", "", "write screenshots into this directory; docs/img has locks-1400-light.png and jobs-1400-light.png")
 
 func TestPictures(t *testing.T) {
@@ -143,10 +196,10 @@ func TestPictures(t *testing.T) {
 	}
 	server, show := stage(t, "orders, production", s)
 	shoot := func(name, ready string, height int) {
-		b.await(ready)
 		for _, width := range []int{375, 1400} {
 			for _, scheme := range []string{"light", "dark"} {
 				b.emulate(width, height, scheme)
+				b.await(ready)
 				file := filepath.Join(*pictures, fmt.Sprintf("%s-%d-%s.png", name, width, scheme))
 				require.NoError(t, os.WriteFile(file, b.call("Page.captureScreenshot", params{}).Data, 0o644))
 			}
@@ -158,6 +211,9 @@ func TestPictures(t *testing.T) {
 	shoot("jobs", `!!$("#jobs")`, 925)
 	show(scene{leases: s.leases, err: &store.UnavailableError{Op: "list", Err: errors.New("connection refused")}})
 	shoot("outage", `$("#problem").innerText != ""`, 690)
+	shoot("outage-scrolled", `scrollTo(0, 300), true`, 400)
+	show(scene{leases: crowd(10_001)})
+	shoot("many", `scrollTo(0, 0), $$(".name").length == 200`, 690)
 	b.press("/", "x")
 	shoot("empty", `!$("table")`, 690)
 }

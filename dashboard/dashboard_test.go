@@ -81,14 +81,6 @@ func TestRowFollowsTheLifeOfALock(t *testing.T) {
 	})
 }
 
-func TestPageIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		page := get(dashboard.Handler(endless{begin: func() error { return nil }}, dashboard.Config{}), "/").Body.String()
-		assert.Equal(t, 200, strings.Count(page, "<progress"))
-		assert.Contains(t, page, "Only the first 200")
-	})
-}
-
 func TestViewersShareOneReadingASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var readings atomic.Int32
@@ -112,12 +104,15 @@ func TestSilentStoreIsReportedAndNotCrowded(t *testing.T) {
 		var readings atomic.Int32
 		back := make(chan struct{})
 		h := dashboard.Handler(endless{begin: func() error { readings.Add(1); <-back; return nil }}, dashboard.Config{})
+		began := time.Now()
+		assert.Contains(t, words(get(h, "/")), "no response within 5s")
+		assert.Equal(t, 5*time.Second, time.Since(began))
+
 		for _, prefix := range []string{"a", "a", "b", "c", "d"} {
-			began := time.Now()
+			time.Sleep(4 * time.Second)
 			response := get(h, "/?prefix="+prefix)
-			assert.Equal(t, 5*time.Second, time.Since(began))
 			assert.Equal(t, http.StatusServiceUnavailable, response.Code)
-			assert.Contains(t, words(response), "no response within 5s")
+			assert.Contains(t, words(response), "The store cannot be read. no response")
 			assert.NotContains(t, words(response), "No name")
 		}
 		assert.EqualValues(t, 2, readings.Load())
@@ -142,7 +137,7 @@ func TestServesOnlyThePageAndItsAssets(t *testing.T) {
 	assert.Equal(t, http.StatusMethodNotAllowed, response.Code)
 }
 
-func TestPageCountsTheSlotsOfASemaphore(t *testing.T) {
+func TestPageGuessesNoSlotsFromNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := memory.New()
 		for _, name := range []string{"exports", "exports (2)", "exports (5)", "photo (7)"} {
@@ -150,8 +145,8 @@ func TestPageCountsTheSlotsOfASemaphore(t *testing.T) {
 			require.NoError(t, err)
 		}
 		page := words(get(dashboard.Handler(st, dashboard.Config{}), "/"))
-		assert.Contains(t, page, "exports: 3 of at least 5 slots")
-		assert.NotContains(t, page, "photo:")
+		assert.Contains(t, page, "4 held")
+		assert.NotContains(t, page, "slot")
 	})
 }
 
@@ -167,12 +162,74 @@ func TestForStoreLooksInsideWrappers(t *testing.T) {
 	})
 }
 
-func TestADetachedLockNeedsNoRenewal(t *testing.T) {
+func TestBadgesOfHandles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := memory.New()
-		_, err := st.Acquire(t.Context(), store.Claim{Name: "deploy", Owner: handle.New("deploy", time.Hour).NewDetachedOwner("web1"), TTL: time.Hour})
-		require.NoError(t, err)
+		owners := map[string]string{
+			"deploy": handle.New("deploy", time.Hour).NewDetachedOwner("web1"),
+			"step":   handle.New("step", time.Hour).NewBorrowedOwner("web1"),
+		}
+		for name, owner := range owners {
+			_, err := st.Acquire(t.Context(), store.Claim{Name: name, Owner: owner, TTL: time.Hour})
+			require.NoError(t, err)
+		}
+		h := dashboard.Handler(st, dashboard.Config{})
 		time.Sleep(50 * time.Minute)
-		assert.Contains(t, words(get(dashboard.Handler(st, dashboard.Config{}), "/")), "1 held 0 waited for 0 expiring")
+		assert.Regexp(t, `2 held 0 waited for 0 expiring .* deploy handle .* step handle `, words(get(h, "/")))
+
+		for name, owner := range owners {
+			_, err := st.Break(t.Context(), name, owner)
+			require.NoError(t, err)
+		}
+		time.Sleep(time.Second)
+		assert.Contains(t, get(h, "/?prefix=deploy").Body.String(), "until the handle is released or the lock expires")
+		assert.Contains(t, get(h, "/?prefix=step").Body.String(), "free when the holder has stopped")
 	})
+}
+
+// behindLogin mounts a handler at /admin/locks, and sends visitors without a session to a login page.
+func behindLogin(h http.Handler, session *atomic.Bool) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /login", func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("password") != "sesame" {
+			w.Write([]byte("<h1>Please log in</h1>"))
+			return
+		}
+		session.Store(true)
+		http.SetCookie(w, &http.Cookie{Name: "session", Value: "ada", Path: "/admin/locks"})
+		http.Redirect(w, r, "/admin/locks", http.StatusSeeOther)
+	})
+	mux.HandleFunc("GET /admin/locks", func(w http.ResponseWriter, r *http.Request) {
+		if _, err := r.Cookie("session"); err != nil || !session.Load() {
+			http.Redirect(w, r, "/login", http.StatusSeeOther)
+			return
+		}
+		h.ServeHTTP(w, r)
+	})
+	return mux
+}
+
+func TestEverythingIsServedUnderThePathBehindTheLogin(t *testing.T) {
+	st := scene{leases: []store.Lease{lease("invoice/42", "web1", "", 0, 30)}}
+	site := behindLogin(dashboard.Handler(st, dashboard.Config{}), new(atomic.Bool))
+	assert.NotContains(t, get(site, "/admin/locks").Body.String(), "invoice")
+
+	cookie := get(site, "/login?password=sesame").Header().Get("Set-Cookie")
+	visit := func(target string) *httptest.ResponseRecorder {
+		request := httptest.NewRequest(http.MethodGet, target, nil)
+		request.Header.Set("Cookie", cookie)
+		response := httptest.NewRecorder()
+		site.ServeHTTP(response, request)
+		require.Equal(t, http.StatusOK, response.Code, target)
+		return response
+	}
+	page := visit("/admin/locks")
+	assert.Regexp(t, `1 held .* invoice/42`, words(page))
+
+	links := regexp.MustCompile(`(?:href|src)="([^"]*)"`).FindAllStringSubmatch(page.Body.String(), -1)
+	require.Len(t, links, 4)
+	for _, link := range links {
+		visit("/admin/locks" + link[1])
+		assert.Equal(t, http.StatusSeeOther, get(site, "/admin/locks"+link[1]).Code)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -48,7 +49,7 @@ func TestPageFollowsTheLifeOfAJob(t *testing.T) {
 		_, err := locks.Once(t.Context(), "job", time.Minute, func(context.Context) error { return nil })
 		require.NoError(t, err)
 		synctest.Wait()
-		assert.Regexp(t, `job done .* job succeeded web1`, words(get(h, "/")))
+		assert.Regexp(t, `job done .* job succeeded web1 .* UTC 0s ago`, words(get(h, "/")))
 
 		require.NoError(t, locks.Pause(t.Context(), "job", 72*time.Hour, "<b>moving</b>"))
 		time.Sleep(2 * time.Second)
@@ -71,16 +72,58 @@ func TestNameThatNeverRanIsAJobOnlyWhilePaused(t *testing.T) {
 	})
 }
 
-func TestFailureBeyondTheShownJobsIsNotDone(t *testing.T) {
+func succeed(context.Context) error { return nil }
+
+func fail(context.Context) error { return errors.New("<i>disk</i> full") }
+
+func TestJobsAreCountedUpToTheLimit(t *testing.T) {
 	withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
-		for i := range 201 {
-			require.NoError(t, locks.Do(t.Context(), fmt.Sprint("a", i), func(context.Context) error { return nil }, mutex.WithHistory(time.Hour)))
+		run := func(name string) {
+			require.NoError(t, locks.Do(t.Context(), name, succeed, mutex.WithHistory(time.Hour)))
 		}
-		_, _ = locks.Once(t.Context(), "z", time.Minute, func(context.Context) error { return errors.New("no") })
-		synctest.Wait()
-		page := words(get(dashboard.Handler(st, dashboard.Config{}), "/"))
-		assert.Contains(t, page, "Only the first 200 jobs")
-		assert.Contains(t, page, "z failed")
+		page := func() string {
+			synctest.Wait()
+			return words(get(dashboard.Handler(st, dashboard.Config{}), "/"))
+		}
+		for i := range 1998 {
+			run(fmt.Sprint("a", i))
+		}
+		require.NoError(t, locks.Pause(t.Context(), "y", time.Hour, ""))
+		_, _ = locks.Once(t.Context(), "z", time.Minute, fail)
+		assert.Regexp(t, ` 1 job needs attention .* z failed .* y paused .* Jobs 1 did not succeed 1 paused `+
+			`These are the 200 most urgent of 2000 jobs.* newest last z failed .* y paused .* a0 succeeded`, page())
+		assert.Equal(t, 200, strings.Count(page(), " succeeded web1 ")+2)
+
+		_, err := locks.Once(t.Context(), "b", time.Minute, succeed)
+		require.NoError(t, err)
+		_, err = st.Acquire(t.Context(), store.Claim{Name: "plain", Owner: store.NewOwner("web1"), TTL: time.Hour})
+		require.NoError(t, err)
+		assert.Regexp(t, `1 held .* an unknown number of jobs need attention .* b done .* y paused .* z ended .* `+
+			`Jobs an unknown number did not succeed at least 1 paused These are the 200 most urgent of at least 2000 jobs`, page())
+	})
+}
+
+func TestJobNeedsAttentionUntilARunHasSucceeded(t *testing.T) {
+	withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
+		h := dashboard.Handler(st, dashboard.Config{})
+		page := func() *httptest.ResponseRecorder {
+			time.Sleep(2 * time.Second)
+			return get(h, "/")
+		}
+		history := mutex.WithHistory(time.Hour)
+		require.Error(t, locks.Do(t.Context(), "job", fail, history))
+		assert.Regexp(t, `<a class="failed" href="#jobs"><b>1</b>\s+job needs attention`, page().Body.String(), "no lock has a row")
+		assert.NotContains(t, words(page()), "Last failure")
+
+		require.NoError(t, locks.Pause(t.Context(), "job", time.Hour, ""))
+		assert.NotRegexp(t, `attention|Last failure`, words(page()))
+		require.NoError(t, locks.Resume(t.Context(), "job"))
+
+		require.NoError(t, locks.Do(t.Context(), "job", func(context.Context) error {
+			assert.Regexp(t, `1 job needs attention .* job running Last failure: failed \(&lt;i&gt;disk&lt;/i&gt; full\) web1 2s so far`, words(page()))
+			return nil
+		}, history))
+		assert.NotRegexp(t, `attention|Last failure`, words(page()))
 	})
 }
 

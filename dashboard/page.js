@@ -10,6 +10,7 @@ const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 let paused = false;
 let timer, request;
 let drainedAt = performance.now();
+let readAt = timeOfReading();
 
 // schedule drops the request under way, so that an old response never replaces a newer one.
 function schedule(action, delay) {
@@ -32,11 +33,15 @@ async function refresh() {
 
   const page = await load(url, signal).catch(() => null);
   if (signal.aborted) return;
-  copy(page?.getElementById("problem") ?? unreachable(), problem);
-  if (!problem.hasChildNodes()) {
+  const notice = page?.getElementById("problem") ?? unreachable();
+  if (!notice.hasChildNodes()) {
     copy(page.getElementById("locks"), locks);
     drainedAt = performance.now();
+    readAt = timeOfReading();
+  } else if (readAt !== null) {
+    notice.append(ageOfRows());
   }
+  copy(notice, problem);
   schedule(poll, 1000);
 }
 
@@ -49,6 +54,29 @@ function unreachable() {
   const notice = problem.cloneNode();
   notice.textContent = "The server is not responding, or your session has expired. Reload the page if this continues.";
   return notice;
+}
+
+// timeOfReading returns when the store was read for the rows that have just arrived, or null if it was not.
+function timeOfReading() {
+  return locks.dataset.age ? Date.now() - Number(locks.dataset.age) : null;
+}
+
+// ageOfRows returns the line of the notice that says how old the last known state is.
+function ageOfRows() {
+  const seconds = Math.floor((Date.now() - readAt) / 1000);
+  const [count, unit] = seconds < 120 ? [seconds, "second"] : [Math.floor(seconds / 60), "minute"];
+
+  const line = document.createElement("span");
+  line.id = "age";
+  line.ariaLive = "off"; // or a screen reader would repeat the notice every second
+  line.textContent = `The rows below were read ${new Intl.RelativeTimeFormat("en").format(-count, unit)}.`;
+  return line;
+}
+
+// tickAge keeps that line true while a request hangs, and while the page is frozen.
+function tickAge() {
+  const line = document.getElementById("age");
+  if (line) copy(ageOfRows(), line);
 }
 
 // copy makes the node `to` equal to `from`. It keeps all nodes that it can, and with them focus and selected text.
@@ -78,7 +106,9 @@ function drain() {
   const elapsed = performance.now() - drainedAt;
   drainedAt += elapsed;
   if (paused || reducedMotion.matches || problem.hasChildNodes()) return;
-  for (const bar of locks.querySelectorAll("progress")) bar.value = Math.max(bar.value - elapsed, 0);
+  for (const bar of locks.querySelectorAll("progress")) {
+    bar.value = Math.max(bar.value - elapsed, Number(bar.dataset.lowest));
+  }
 }
 
 pause.hidden = false;
@@ -99,4 +129,5 @@ document.addEventListener("keydown", (event) => {
 });
 document.addEventListener("visibilitychange", () => schedule(poll, 0));
 setInterval(drain, 100);
+setInterval(tickAge, 1000);
 schedule(poll, 1000);
