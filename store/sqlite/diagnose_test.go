@@ -22,7 +22,7 @@ func TestDiagnose(t *testing.T) {
 		assert.False(t, f.Problem, "%+v", f)
 	}
 
-	for _, f := range (disk{fileSystem: fileSystem{"NFS", remote}, free: 1 << 20}).findings() {
+	for _, f := range (disk{fileSystem: fileSystem{"FUSE", unknown}, free: 1 << 20}).findings() {
 		assert.NotEmpty(t, f.Remedy, "%+v", f)
 	}
 

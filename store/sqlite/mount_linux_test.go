@@ -4,27 +4,44 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/moby/sys/mountinfo"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/aaravsoft/leasehold/store"
 )
 
-func TestMountedFileWorksAndWarns(t *testing.T) {
+func TestFileThatIsMountedAloneIsRefused(t *testing.T) {
+	onHost := emptyFile(t)
 	mounted := emptyFile(t)
-	bindMount(t, emptyFile(t), mounted)
+	bindMount(t, onHost, mounted)
 
-	for name, path := range map[string]string{"directly": mounted, "through a link": linkTo(t, mounted)} {
-		t.Run(name, func(t *testing.T) {
-			s := openStore(t, path, systemClock())
-			grant(t, s, claim(name, time.Hour))
-
-			assert.Contains(t, s.Advice(), "the file is mounted without its directory")
-			assert.Equal(t, []string{"mount"}, failedChecks(t, s))
-		})
+	for _, path := range []string{mounted, linkTo(t, mounted)} {
+		_, err := Open(path)
+		refused(t, err, store.ErrMisconfigured, "is mounted without its directory")
 	}
+
+	info, err := os.Stat(onHost)
+	require.NoError(t, err)
+	assert.Zero(t, info.Size(), "SQLite has not touched the file")
+}
+
+func TestFileThatIsMountedWithItsDirectoryWorks(t *testing.T) {
+	onHost := emptyFile(t)
+	dir := filepath.Join(t.TempDir(), "with a space")
+	require.NoError(t, os.Mkdir(dir, 0o700))
+	mounted := filepath.Join(dir, filepath.Base(onHost))
+	bindMount(t, filepath.Dir(onHost), dir)
+	bindMount(t, onHost, mounted)
+
+	grant(t, openStore(t, mounted, systemClock()), claim("job", time.Hour))
+	_, err := openStore(t, onHost, systemClock()).Acquire(t.Context(), claim("job", time.Hour))
+	assert.ErrorIs(t, err, store.ErrHeld)
 }
 
 func TestMountedDirectoryGetsNoWarning(t *testing.T) {
@@ -43,21 +60,41 @@ func TestMountedDirectoryGetsNoWarning(t *testing.T) {
 	}
 }
 
-func TestFailedStatxIsNoMountPoint(t *testing.T) {
-	assert.False(t, isMountPoint(filepath.Join(t.TempDir(), "missing.db")))
+func TestNewFileInAMountedDirectoryWorks(t *testing.T) {
+	dir := t.TempDir()
+	bindMount(t, t.TempDir(), dir)
+	grant(t, openStore(t, filepath.Join(dir, "new.db"), systemClock()), claim("job", time.Hour))
 }
 
-// bindMount mounts source on target until the test ends. It skips the test if the process may not do that, or if the
-// kernel does not report mount points.
+func TestMountTable(t *testing.T) {
+	mounts, err := mountinfo.GetMountsFromReader(strings.NewReader(`2 1 0:2 / /run rw - tmpfs tmpfs rw
+1 1 8:1 / / rw - ext4 /dev/sda1 rw
+3 1 8:1 /srv/locks.db /alone/locks.db rw - ext4 /dev/sda1 rw
+4 1 8:2 /device/locks.db /device/locks.db rw - ext4 /dev/sda2 rw
+5 1 8:1 /itself/locks.db /itself/locks.db rw - ext4 /dev/sda1 rw
+6 1 8:1 /srv/locks.db /hidden/locks.db rw - ext4 /dev/sda1 rw
+7 1 8:1 /srv /hidden rw - ext4 /dev/sda1 rw
+8 1 8:2 /srv /both rw - ext4 /dev/sda2 rw
+9 8 8:2 /srv/locks.db /both/locks.db rw - ext4 /dev/sda2 rw
+10 1 0:3 / /share rw - autofs systemd-1 rw
+11 10 0:4 / /share rw - fuse.sshfs files: rw
+`), nil)
+	require.NoError(t, err)
+	table := mountTable(mounts)
+
+	for dir, want := range map[string]bool{"/alone": true, "/device": true, "/itself": false, "/hidden": false, "/both": false, "/run": false} {
+		assert.Equal(t, want, table.isAlone(dir+"/locks.db"), dir)
+	}
+	for path, want := range map[string]string{"/run/a": "tmpfs", "/share": "fuse.sshfs", "/share/a": "fuse.sshfs", "/shared/a": "ext4"} {
+		assert.Equal(t, want, table.at(path).FSType, path)
+	}
+	assert.False(t, mountTable{}.isAlone("/alone/locks.db"), "without /proc, nothing is known")
+}
+
+// bindMount mounts source on target until the test ends. It skips the test if the process may not do that.
 func bindMount(t *testing.T, source, target string) {
 	t.Helper()
-	var s unix.Statx_t
-	err := unix.Statx(unix.AT_FDCWD, source, 0, 0, &s)
-	if err != nil || s.Attributes_mask&unix.STATX_ATTR_MOUNT_ROOT == 0 {
-		t.Skip("needs the statx of Linux 5.8")
-	}
-
-	err = unix.Mount(source, target, "", unix.MS_BIND, "")
+	err := unix.Mount(source, target, "", unix.MS_BIND, "")
 	if errors.Is(err, os.ErrPermission) {
 		t.Skip("needs the privilege to mount")
 	}

@@ -43,12 +43,9 @@ func TestFullDiskAtOpenIsAnOutage(t *testing.T) {
 	}
 }
 
-func TestNetworkShareIsAProblem(t *testing.T) {
-	s := openStore(t, filepath.Join(dirOn(t, "LEASEHOLD_NETWORK_SHARE"), "leases.db"), systemClock())
-	grant(t, s, claim("job", time.Hour))
-	d, _ := diskOf(s.path)
-	assert.True(t, d.finding().Problem)
-	assert.Contains(t, s.Diagnose(t.Context()), d.finding())
-	assert.Contains(t, s.Advice(), d.finding().Found)
-	t.Log(s.Advice())
+func TestNetworkShareIsRefused(t *testing.T) {
+	path := filepath.Join(dirOn(t, "LEASEHOLD_NETWORK_SHARE"), "leases.db")
+	_, err := Open(path)
+	refused(t, err, store.ErrMisconfigured, "is on a network file system")
+	assert.NoFileExists(t, path)
 }

@@ -3,6 +3,8 @@ package sqlite
 import (
 	"errors"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -45,10 +47,16 @@ var fileSystems = map[uint32]fileSystem{
 	0x7c7c6673:             {"a shared folder of Parallels", remote},
 	0xbacbacbc:             {"a shared folder of VMware", remote},
 
-	unix.FUSE_SUPER_MAGIC: {"FUSE, as with sshfs, GlusterFS, JuiceFS or a bucket", unknown},
+	unix.FUSE_SUPER_MAGIC: {"FUSE", unknown},
 	unix.V9FS_MAGIC:       {"9p, which gVisor also reports for local files", unknown},
 	0xa501fcf5:            {"VxFS", unknown},
 	0x6a656a63:            {"a shared folder of Docker Desktop", unknown},
+}
+
+// networkFUSE lists the FUSE file systems that are known to be remote, by their type in the mount table. Many others are
+// local, such as fuse-overlayfs and gocryptfs.
+var networkFUSE = []string{
+	"fuse.sshfs", "fuse.glusterfs", "fuse.juicefs", "fuse.ceph-fuse", "fuse.s3fs", "fuse.gcsfuse", "fuse.rclone",
 }
 
 // diskOf describes the disk of a file. ok is false if the system does not say.
@@ -59,18 +67,18 @@ func diskOf(path string) (d disk, ok bool) {
 	}
 	d.fileSystem = fileSystems[uint32(s.Type)]
 	d.free = s.Bavail * uint64(s.Bsize)
-	d.fileIsMounted = isMountPoint(path)
-	return d, true
-}
 
-// isMountPoint reports whether path is the root of a mount. Like SQLite, it follows symbolic links. It returns false
-// before Linux 5.8, and if a sandbox refuses statx.
-func isMountPoint(path string) bool {
-	var s unix.Statx_t
-	if err := unix.Statx(unix.AT_FDCWD, path, 0, 0, &s); err != nil {
-		return false
+	mounts := readMounts()
+	if resolved, err := filepath.EvalSymlinks(path); err == nil { // SQLite follows symbolic links too
+		path = resolved
 	}
-	return s.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0
+	if kind := mounts.at(path).FSType; slices.Contains(networkFUSE, kind) {
+		d.fileSystem = fileSystem{kind, remote}
+	}
+	if info, err := os.Stat(path); err == nil && !info.IsDir() {
+		d.mountedAlone = mounts.isAlone(path)
+	}
+	return d, true
 }
 
 // accessible returns an error if this user no longer has permission to read and write the file. SQLite would not
