@@ -76,7 +76,7 @@ var addresses = []struct{ text, to, says string }{
 	{"sqlserver://db?encrypt=disable&certificate=ca.pem", "@db/", `"certificate" is not used`},
 	{"sqlserver://db?applicationintent=read-only", "@db/", "ReadOnly"},
 	{"sqlserver://db?password=a&S3cret=b", "@db/", "after the password"},
-	{"Server=db;Password=a;S3cret", "@db/", "after the password"},
+	{"Server=db;Password=a;S3cret;Encrypt=False", "@db/", "after the password"},
 	{"Server=db;Password=S3cret;Database=orders;Color=red", "@db/orders", `"color"`},
 	{"Driver={ODBC Driver 18 for SQL Server};Server=db;Database=orders", "@db/orders", `"driver"`},
 
@@ -113,6 +113,15 @@ var addresses = []struct{ text, to, says string }{
 	{"server=db database=orders password=S3cret", "", "separate parameters with ;"},
 	{"odbc:server=db;Initial Catalog=orders", "", `"initial catalog"`},
 	{"database=orders", "", "names no server"},
+
+	// A shell or systemd has cut the string at a space.
+	{"Server=db;Initial", "", "cut it at a space"},
+	{"Server=db;Database=orders;Server", "", "cut it at a space"},
+	{"Server=db;Password=a;S3cret\r\n", "", "cut it at a space"},
+	{"odbc:server=db;user", "", "cut it at a space"},
+	{"Server=db;Database=orders; ", "@db/orders", ""},
+	{"Server=db;Application Name=", "@db/", ""},
+	{`Server=db;Password="a;S3cret" `, "@db/", ""},
 
 	// The encryption would be lost.
 	{"sqlserver://db?sslmode=require", "", "encrypt=true"},

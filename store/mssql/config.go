@@ -18,8 +18,8 @@ import (
 
 // Config configures a [Store]. The zero value is ready to use.
 type Config struct {
-	// Schema and Table name the lock table, and default to "lease" and "Leases". Both names are taken literally, so a Table
-	// of "lease.Leases" or "[Leases]" is another table, about which [Store.Advice] warns.
+	// Schema and Table name the lock table, and default to "lease" and "Leases". Both names are taken literally. No
+	// table is created under a name that is evidently a slip, such as a Table of "lease.Leases" or "[Leases]".
 	Schema string
 	Table  string
 
@@ -32,6 +32,7 @@ type Config struct {
 	// other connections to the primary. Each secondary must be readable, which is not the default.
 	//
 	// A node inherits nothing from the primary's connection string, so repeat the user, the database and encrypt.
+	// If the primary requires encryption, Open rejects a node that would get Password or PasswordFile without encrypt.
 	Replicas   []string
 	ReplicaDBs []*sql.DB
 
@@ -65,7 +66,10 @@ type table struct {
 
 // table returns the configured schema and table names, or their defaults. It fails if either name is invalid.
 func (c Config) table() (table, error) {
-	t := table{schema: cmp.Or(strings.Clone(c.Schema), "lease"), name: cmp.Or(strings.Clone(c.Table), "Leases")}
+	t := table{
+		schema: cmp.Or(strings.Clone(c.Schema), dsnSyntax.DefaultSchema),
+		name:   cmp.Or(strings.Clone(c.Table), dsnSyntax.DefaultTable),
+	}
 	return t, errors.Join(checkIdentifier("schema", t.schema), checkIdentifier("table", t.name))
 }
 

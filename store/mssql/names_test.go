@@ -33,7 +33,7 @@ func TestIdentifiers(t *testing.T) {
 				st, err := mssql.OpenSim(sim.DSN(), cfg)
 				require.NoError(t, err)
 				t.Cleanup(func() { require.NoError(t, st.Close()) })
-				require.NoError(t, st.EnsureSchema(t.Context()))
+				require.NoError(t, st.Create(t.Context()))
 				require.NoError(t, st.EnsureSchema(t.Context()))
 				c, d := claim("job", time.Hour), claim("other", time.Hour)
 				grant(t, st, c)

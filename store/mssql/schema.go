@@ -12,6 +12,7 @@ import (
 
 	mssqldb "github.com/microsoft/go-mssqldb"
 
+	"github.com/aaravsoft/leasehold/internal/database/dsn"
 	"github.com/aaravsoft/leasehold/internal/database/servererr"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/sqlpool"
@@ -58,6 +59,9 @@ const busyCreating = 50917
 func Schema(cfg Config) (string, error) {
 	t, err := cfg.table()
 	if err != nil {
+		return "", err
+	}
+	if err := dsn.CheckNewTable(cfg.Schema, cfg.Table); err != nil {
 		return "", err
 	}
 	return t.script(), nil
@@ -148,6 +152,9 @@ WHERE name = DB_NAME();`
 // EnsureSchema checks the columns with their types and lengths, the unique key, INSTEAD OF triggers, and database
 // settings that make leases unsafe. It accepts harmless differences: extra columns that need no value, extra indexes,
 // AFTER triggers, and the collation of a table that the .NET package has created.
+//
+// EnsureSchema creates no table under a name that is evidently a slip (see [Config.Table]), or if the connection
+// string has a place for the database but leaves it empty. Such a table is still accepted if it exists.
 //
 // If ctx has a deadline, EnsureSchema waits until then for a server that is unavailable, for example because it is
 // still starting. Without a deadline it makes one attempt. A wrong password is reported at once, unless

@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/aaravsoft/leasehold/internal/database/dsn"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -16,7 +17,8 @@ import (
 type Config struct {
 	// Schema is the database that holds the lock table, and defaults to the database in the connection string. Table
 	// defaults to "leasehold_leases", and a second table has its name with the suffix "_tokens". Both names are taken
-	// literally, so a Table of "orders.locks", or one in backticks, is another table, about which [Store.Advice] warns.
+	// literally. No table is created under a name that is evidently a slip, such as a Table of "orders.locks" or one in
+	// backticks.
 	Schema string
 	Table  string
 
@@ -31,6 +33,7 @@ type Config struct {
 	// must have read_only set. See [Store.Confirm].
 	//
 	// A node inherits nothing from the primary's connection string, so repeat the user, the database and the TLS settings.
+	// If the primary requires encryption, Open rejects a node that would get Password or PasswordFile without a TLS mode.
 	Replicas []string
 
 	// Password returns the password or token for connection strings that contain none, including those in Replicas. It
@@ -59,7 +62,7 @@ const (
 func (c Config) table(database string) (table, error) {
 	t := table{
 		schema: strings.Clone(cmp.Or(c.Schema, database)),
-		name:   strings.Clone(cmp.Or(c.Table, "leasehold_leases")),
+		name:   strings.Clone(cmp.Or(c.Table, dsn.MySQL.DefaultTable)),
 	}
 	return t, errors.Join(
 		checkIdentifier("database", t.schema, maxIdentifier),

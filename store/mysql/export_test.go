@@ -119,3 +119,6 @@ func (r *rotating) Close() (err error) {
 	}
 	return err
 }
+
+// Create runs the script that creates the tables, even under a name that EnsureSchema refuses.
+func (s *Store) Create(ctx context.Context) error { return s.create(ctx) }

@@ -28,7 +28,7 @@ func TestManyProcessesCreateATableWithAnOddNameInAnotherDatabase(t *testing.T) {
 	var all sync.WaitGroup
 	for range 4 {
 		s := h.openAt(h.url(), cfg)
-		all.Go(func() { assert.NoError(t, s.EnsureSchema(t.Context())) })
+		all.Go(func() { assert.NoError(t, s.Create(t.Context())) })
 	}
 	all.Wait()
 	user, address := h.user("")

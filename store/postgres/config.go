@@ -17,8 +17,8 @@ import (
 
 // Config holds the optional settings of a Store. The zero value is ready to use.
 type Config struct {
-	// Schema and Table name the lock table, and default to "leasehold" and "leases". Both names are taken literally, so a
-	// Table of "leasehold.leases", or one in quotes, is another table, about which [Store.Advice] warns.
+	// Schema and Table name the lock table, and default to "leasehold" and "leases". Both names are taken literally.
+	// No table is created under a name that is evidently a slip, such as a Table of "leasehold.leases" or one in quotes.
 	Schema string
 	Table  string
 
@@ -28,6 +28,7 @@ type Config struct {
 	// [Store.Confirm].
 	//
 	// A node inherits nothing from the primary's connection string, so repeat the user, the database and sslmode.
+	// If the primary requires encryption, Open rejects a node that would get Password or PasswordFile without an sslmode.
 	Replicas     []string
 	ReplicaPools []*pgxpool.Pool
 
@@ -54,7 +55,10 @@ type table struct {
 }
 
 func (c Config) table() (table, error) {
-	t := table{schema: cmp.Or(strings.Clone(c.Schema), "leasehold"), name: cmp.Or(strings.Clone(c.Table), "leases")}
+	t := table{
+		schema: cmp.Or(strings.Clone(c.Schema), dialect.DefaultSchema),
+		name:   cmp.Or(strings.Clone(c.Table), dialect.DefaultTable),
+	}
 	return t, errors.Join(
 		checkIdentifier("schema", t.schema, maxIdentifier),
 		checkIdentifier("table", t.name, maxIdentifier-len(tokenSuffix)),

@@ -104,7 +104,7 @@ func OpenIdle(t *testing.T, dsn string, maxIdle time.Duration) *Store {
 	require.NoError(t, err)
 	p, err := openPrimary(at, 0, table)
 	require.NoError(t, err)
-	s, err := newStore(p, nil, nil, Config{})
+	s, err := newStore(p, &address{}, nil, Config{})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	return s

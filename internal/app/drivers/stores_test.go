@@ -83,7 +83,7 @@ func TestURLForTheStore(t *testing.T) {
 func TestReplicaTakesWhatItLacksFromTheStore(t *testing.T) {
 	for _, test := range []struct{ store, replica, want string }{
 		{"postgres://app:pw@a/d?sslmode=require", "postgres://b", "postgres://app:pw@b/d?sslmode=require"},
-		{"postgres://app@a/d?sslmode=require", "postgres://other@b?dbname=e", "postgres://other@b?dbname=e"},
+		{"postgres://app@a/d?sslmode=require", "postgres://other@b?dbname=e", "postgres://other@b?dbname=e&sslmode=require"},
 		{"mysql://app:pw@/d?socket=/run/s&ssl-mode=REQUIRED", "mysql://b", "mysql://app:pw@b/d?ssl-mode=REQUIRED"},
 		{"postgres://app@/d?host=/run/postgresql", "postgres://b", "postgres://app@b/d"},
 		{"sqlserver://app@a/one?database=d", "sqlserver://b?database=d", "sqlserver://app@b?database=d"},
