@@ -50,6 +50,14 @@ func TestMalformedAddress(t *testing.T) {
 		_, _, errs := inProcess(t, []string{storeVar + "=odbc:server=x;uid=u;pwd={S3cret!"}, "list")
 		assert.Contains(t, errs, "each { has its }")
 	})
+	t.Run("a cut is named before the missing user", func(t *testing.T) {
+		code, _, errs := inProcess(t, []string{storeVar + "=Server=127.0.0.1,1;User", passwordVar + "=" + secret}, "list")
+		assert.Equal(t, codeMisconfigured, code)
+		assert.Contains(t, errs, "cut it at a space")
+
+		code, _, errs = inProcess(t, []string{storeVar + "=postgres://app:a;b@127.0.0.1:1/orders"}, "list")
+		assert.Equal(t, codeUnavailable, code, "a URL has no keys: %s", errs)
+	})
 	t.Run("a malformed store name is refused without contacting a server, and is not shown", func(t *testing.T) {
 		for _, target := range malformed {
 			for _, test := range []struct{ env, args []string }{

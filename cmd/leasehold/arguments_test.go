@@ -31,12 +31,7 @@ func TestAddressAsArgument(t *testing.T) {
 	assert.Contains(t, errs, "put -- before the command")
 	assert.NotContains(t, errs, "cret")
 
-	code, _, errs := inProcess(t, f.env, "run", "-q", target, "--", "true")
-	assert.Zero(t, code, "any text can be a name")
-	assert.Contains(t, errs, "NAME is a connection string with a password")
-	assert.NotContains(t, errs, "cret")
-
-	code, _, errs = inProcess(t, f.env, "run", "postgres://db/app", "--", "true", target)
+	code, _, errs := inProcess(t, f.env, "run", "postgres://db/app", "--", "true", target)
 	assert.Zero(t, code)
 	assert.Empty(t, errs)
 }

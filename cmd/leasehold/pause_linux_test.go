@@ -15,7 +15,7 @@ func TestDetachedPauseWaitsForTheRunThatStartedIt(t *testing.T) {
 		t.Skip("setsid is not installed")
 	}
 	f := fleetOnFile(t)
-	p := &process{Cmd: exec.CommandContext(t.Context(), "leasehold", "run", "job", "-q", "--", "sh", "-c", "setsid leasehold pause job --for 1h & read line")}
+	p := &process{Cmd: exec.CommandContext(t.Context(), "leasehold", "run", "job", "-q", "--", "sh", "-c", "setsid leasehold pause job --slots 1 --for 1h & read line")}
 	// The pause writes to this pipe after the run has exited, so the run is waited for last.
 	p.out = bufio.NewReader(must(p.StdoutPipe()))
 	p.Env, p.Stderr = f.env, p.Stdout

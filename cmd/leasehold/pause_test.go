@@ -21,9 +21,9 @@ func TestPauseOfOneSlotNamesTheOthers(t *testing.T) {
 		f.tool("run", "job", "--slots", "2", "--min-hold", "1h", "--", "true")
 	}
 	f.tool("run", "job (old)", "--min-hold", "1h", "--", "true")
-	code, _, errs := inProcess(t, f.env, "pause", "job", "--for", "2h")
+	code, _, errs := inProcess(t, f.env, "pause", "job", "--for", "2h", "--slots", "1")
 	assert.Zero(t, code)
-	assert.Contains(t, errs, `only the first slot is paused; pause each of the others too, such as "job (2)"`)
+	assert.Contains(t, errs, `it can still run in other slots, such as "job (2)"`)
 	assert.Regexp(t, `(?m)^job +\S+ \(paused\)`, f.tool("show", "job"))
 
 	_, _, errs = inProcess(t, f.env, "pause", "job (old)", "--for", "2h")
@@ -33,11 +33,27 @@ func TestPauseOfOneSlotNamesTheOthers(t *testing.T) {
 func TestPauseOfAnUnknownJob(t *testing.T) {
 	t.Parallel()
 	f := fleetOn(t, "sqlite:"+filepath.Join(t.TempDir(), "mistyped.db"))
-	_, _, errs := inProcess(t, f.env, "pause", "job", "--for", "1h")
+	_, _, errs := inProcess(t, f.env, "pause", "job", "--for", "1h", "--slots", "1")
 	assert.Regexp(t, `no run of "job" is known in .*mistyped.db`, errs)
 	assert.Contains(t, f.tool("history", "--json"), `"outcome":"paused"`)
 	f.tool("resume", "job")
 	assert.Empty(t, f.tool("history", "--json"))
+}
+
+func TestResumeOfANameWithoutRoomForSlots(t *testing.T) {
+	t.Parallel()
+	f := fleetOnFile(t)
+	name := "job"
+	for store.ValidateName(name+"x") == nil {
+		name += "x"
+	}
+	f.tool("run", name, "--min-hold", "1ms", "--", "true")
+	code, out, _ := inProcess(t, f.env, "pause", name, "--for", "1h", "--slots", "2")
+	assert.Equal(t, codeUsage, code)
+	assert.Empty(t, out, "the first slot is not paused either")
+
+	f.tool("pause", name, "--for", "1h")
+	assert.Contains(t, f.tool("resume", name), "is resumed")
 }
 
 func TestBrokenPauseIsOver(t *testing.T) {

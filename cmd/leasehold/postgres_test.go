@@ -77,7 +77,7 @@ func (p postgresCluster) testReplicas(t *testing.T) {
 	code, _, errs := inProcess(t, p.env, append(confirmed, "run", "nightly", "--", "true")...)
 	assert.Zero(t, code, errs)
 	assert.Empty(t, errs)
-	for _, args := range [][]string{{"pause", "weekly", "--for", "1h"}, {"resume", "weekly"}} {
+	for _, args := range [][]string{{"pause", "weekly", "--for", "1h", "--slots", "1"}, {"resume", "weekly"}} {
 		code, _, errs = inProcess(t, p.env, append(confirmed, args...)...)
 		assert.Zero(t, code, errs)
 		rows, err := p.standby.Ask(t.Context(), "SELECT count(*)::text FROM leasehold.leases WHERE name = 'weekly'")

@@ -18,7 +18,6 @@ func TestSchemaScript(t *testing.T) {
 	defer func() { assert.NoFileExists(t, path) }()
 	for _, args := range [][]string{
 		{"schema", "--grant", ""},
-		{"schema", "--apply"},
 		{"schema", "--apply", "--store", "sqlite:" + path},
 		{"list", "--table", "x", "--store", "sqlite:" + path},
 		{"schema", "more"},

@@ -3,6 +3,7 @@ package main
 import (
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,7 +14,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
+	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
+	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
 	"github.com/aaravsoft/leasehold/store/sqlite"
@@ -56,6 +60,59 @@ func TestShowNamesWhoIsNext(t *testing.T) {
 
 		time.Sleep(store.PlaceTTL)
 		assert.Zero(t, a.nextInLine(t.Context(), st, t.Errorf, l)["job"], "web2 has given up")
+	})
+}
+
+// inMemory lets show and break use a memory store. They call none of the methods that it lacks.
+type inMemory struct {
+	*memory.Store
+	lacking
+}
+
+type lacking struct{ address.Store }
+
+// mortal is a store whose faults also stop the history, which a client writes to the outermost store that it can read.
+type mortal struct {
+	*faultstore.Store
+	reads
+}
+
+type reads struct{ store.Inspector }
+
+func TestFirstShowPrintsTheCommandThatFreesACrashedJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := inMemory{Store: memory.New()}
+		said := func(subcommand func(a *app) error) string {
+			out := tempFile(t)
+			a := &app{stdout: out, notices: display.NewNotices(out)}
+			a.newRoot()
+			_ = subcommand(a)
+			a.notices.Flush()
+			return contents(t, out)
+		}
+		show := func(a *app) error { return a.show(t.Context(), st, "job", false) }
+
+		link := faultstore.Wrap(st.Store)
+		locks := must(mutex.New(mortal{link, reads{st.Store}}, mutex.Config{Instance: "web1"}))
+		defer locks.Close(t.Context())
+		guard := must(locks.Lock(t.Context(), "job", mutex.WithMinHold(4*time.Hour)))
+		defer guard.Unlock()
+		command := "leasehold break job --owner " + display.ShellQuote(guard.Owner())
+
+		time.Sleep(time.Minute)
+		assert.Contains(t, said(show), "To break it    "+command+"\nIf it is dead  "+command+" --now\n")
+
+		link.Add(faultstore.Fault{Ops: faultstore.All, Fail: &store.UnavailableError{Err: errors.New("the holder is dead")}})
+		time.Sleep(time.Minute)
+		assert.Contains(t, said(show), "To free it now  "+command+" --now\n")
+		assert.Equal(t, 1, strings.Count(said(show), "leasehold break"))
+		assert.Contains(t, said(func(a *app) error { return a.askOwner(t.Context(), st, "job") }), command+" --now\n")
+
+		freed := said(func(a *app) error { return a.free(t.Context(), st, store.Claim{Name: "job", Owner: guard.Owner()}) })
+		assert.Contains(t, freed, "free now")
+
+		must(st.Acquire(t.Context(), store.Claim{Name: "job", Owner: "web2/1", TTL: time.Hour}))
+		assert.NotContains(t, said(show), "--now", "the crash says nothing about the next holder")
 	})
 }
 

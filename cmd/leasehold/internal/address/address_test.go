@@ -63,29 +63,24 @@ func TestLoginHintNamesPgpass(t *testing.T) {
 	assert.Contains(t, s.LoginHint(), "a line of .pgpass")
 }
 
-func TestStateDir(t *testing.T) {
+func TestEarlierFile(t *testing.T) {
 	for _, test := range []struct {
 		goos string
 		env  environ.List
 		want string // empty: none
 	}{
-		{"linux", environ.List{"HOME=/h"}, "/h/.local/state/leasehold"},
-		{"linux", environ.List{"HOME=/h", "XDG_STATE_HOME=/s"}, "/s/leasehold"},
-		{"linux", environ.List{"XDG_STATE_HOME=/s"}, "/s/leasehold"},
-		{"linux", environ.List{"HOME=/h", "XDG_STATE_HOME=s"}, "/h/.local/state/leasehold"},
-		{"linux", environ.List{"HOME=/h", "XDG_STATE_HOME="}, "/h/.local/state/leasehold"},
+		{"linux", environ.List{"HOME=/h"}, "/h/.local/state/leasehold/leases.db"},
+		{"linux", environ.List{"HOME=/h", "XDG_STATE_HOME=/s"}, "/s/leasehold/leases.db"},
+		{"linux", environ.List{"XDG_STATE_HOME=/s"}, "/s/leasehold/leases.db"},
+		{"linux", environ.List{"HOME=/h", "XDG_STATE_HOME=s"}, "/h/.local/state/leasehold/leases.db"},
+		{"linux", environ.List{"HOME=/h", "XDG_STATE_HOME="}, "/h/.local/state/leasehold/leases.db"},
 		{"linux", environ.List{"HOME="}, ""},
 		{"linux", environ.List{"HOME=a"}, ""},
 		{"linux", nil, ""},
-		{"darwin", environ.List{"HOME=/h"}, "/h/Library/Application Support/leasehold"},
+		{"darwin", environ.List{"HOME=/h"}, "/h/Library/Application Support/leasehold/leases.db"},
 		{"darwin", nil, ""},
 		{"windows", environ.List{"HOME=/h"}, ""},
 	} {
-		got, err := stateDir(test.env, test.goos)
-		assert.Equal(t, filepath.FromSlash(test.want), got, "%v", test)
-		assert.Equal(t, test.want == "", err != nil, "%v", test)
-		if err != nil {
-			assert.ErrorAs(t, err, new(*Error))
-		}
+		assert.Equal(t, filepath.FromSlash(test.want), earlierFile(test.env, test.goos), "%v", test)
 	}
 }
