@@ -75,8 +75,6 @@ linters:
   exclusions:
     presets: [std-error-handling]
     rules:
-      - text: "SA1019: .*Version is deprecated" # stores set Lease.Version for programs that still read it
-        linters: [staticcheck]
       - path: _test\.go
         linters: [unparam, errcheck, exhaustive, fatcontext] # tests pass fixed values and look at what they test
       - path: example.*_test\.go

@@ -24,7 +24,7 @@ import (
 )
 
 func TestSQLiteFileOpensWhole(t *testing.T) {
-	forEachRelease(t, "sqlite.db", func(t *testing.T, file string) {
+	forEachFormat(t, "sqlite.db", func(t *testing.T, file string) {
 		path := filepath.Join(t.TempDir(), "leases.db")
 		require.NoError(t, os.WriteFile(path, read(t, file), 0o600))
 		st, err := sqlite.Open(path)
@@ -37,7 +37,7 @@ func TestSQLiteFileOpensWhole(t *testing.T) {
 
 func TestPostgresTableOpensWhole(t *testing.T) {
 	t.Parallel() // two servers start at once
-	forEachRelease(t, "postgres.sql", func(t *testing.T, file string) {
+	forEachFormat(t, "postgres.sql", func(t *testing.T, file string) {
 		dsn := pgtest.Shared(t)
 		db := connect(t, "pgx", dsn)
 		execute(t, db, string(read(t, file)))
@@ -52,7 +52,7 @@ func TestPostgresTableOpensWhole(t *testing.T) {
 
 func TestMySQLTableOpensWhole(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, "mysql.sql", func(t *testing.T, file string) {
+	forEachFormat(t, "mysql.sql", func(t *testing.T, file string) {
 		server := mysqltest.Shared(t)
 		dsn := mysqltest.DSN(server.Address(), server.Database(t))
 		db := connect(t, "mysql", dsn+"?multiStatements=true")
@@ -66,7 +66,7 @@ func TestMySQLTableOpensWhole(t *testing.T) {
 }
 
 func TestSQLServerTableOpensWhole(t *testing.T) {
-	forEachRelease(t, "sqlserver.sql", func(t *testing.T, file string) {
+	forEachFormat(t, "sqlserver.sql", func(t *testing.T, file string) {
 		dsn := simtest.Run(t, mssqlsim.Options{}).DSN()
 		db := connect(t, "sqlserver", dsn)
 		execute(t, db, string(read(t, file)))
@@ -115,7 +115,6 @@ func (want listing) check(t *testing.T, st store.Store, db *sql.DB, revive strin
 	granted, err := st.Acquire(t.Context(), claim)
 	require.NoError(t, err)
 	require.Greater(t, granted.Token, want.LastToken)
-	require.Equal(t, granted.Token, granted.Version)
 }
 
 // rowsOf returns what a listing has of each row.

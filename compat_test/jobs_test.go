@@ -13,7 +13,7 @@ import (
 	"github.com/aaravsoft/leasehold/store/memory"
 )
 
-// TestRecordsAndPausesStayReadable opens rows in the first format of both. Rows are added to the sample, never changed.
+// TestRecordsAndPausesStayReadable opens rows in the first format of both.
 func TestRecordsAndPausesStayReadable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sample struct {
@@ -47,7 +47,7 @@ func TestRecordsAndPausesStayReadable(t *testing.T) {
 	})
 }
 
-// jobSample is the content of a release's jobs.json.
+// jobSample is the content of a jobs.json.
 type jobSample struct {
 	Now     time.Time
 	Rows    []jobRow
@@ -56,10 +56,10 @@ type jobSample struct {
 
 type jobRow struct{ Name, Owner, Metadata string }
 
-// TestJobRowsOfEveryReleaseStayReadable opens the rows that a release wrote for some runs and a pause, and compares the
+// TestJobRowsOfEveryFormatStayReadable opens the rows that a release wrote for some runs and a pause, and compares the
 // history with what that release reported at the same moment.
-func TestJobRowsOfEveryReleaseStayReadable(t *testing.T) {
-	forEachRelease(t, "jobs.json", func(t *testing.T, file string) {
+func TestJobRowsOfEveryFormatStayReadable(t *testing.T) {
+	forEachFormat(t, "jobs.json", func(t *testing.T, file string) {
 		synctest.Test(t, func(t *testing.T) {
 			var sample jobSample
 			require.NoError(t, json.Unmarshal(read(t, file), &sample))

@@ -30,7 +30,7 @@ func (g *Guard) beginError(err error) error {
 	if errors.Is(err, store.ErrUnclear) {
 		// A statement that prepares the transaction has timed out. By default, ErrUnclear counts as a commit in doubt. No
 		// commit was sent, so record on the error that the call has only started.
-		return progress.MarkWrapper(err, progress.Started)
+		return progress.Mark(err, progress.Started)
 	}
 	return err
 }

@@ -21,11 +21,6 @@ type Lease struct {
 
 	// Token is the fencing token of a grant. It has a meaning only in the Lease that Acquire returns.
 	Token uint64
-
-	// Version is another name for Token. The stores of this module set both, and other stores may set either.
-	//
-	// Deprecated: Use Token.
-	Version uint64
 }
 
 // Result is the outcome of one claim of a batch.

@@ -70,7 +70,7 @@ func (s *suite) race(name string) store.Lease {
 	for i := range claims {
 		claims[i] = claim(name, long)
 	}
-	s.together(func(i int, st store.Store) { results[i].Lease, results[i].Err = acquire(s.Context(), st, claims[i]) })
+	s.together(func(i int, st store.Store) { results[i].Lease, results[i].Err = st.Acquire(s.Context(), claims[i]) })
 
 	var grants []store.Lease
 	for i, a := range results {
@@ -118,10 +118,10 @@ func (t *turns) race(ctx context.Context, st store.Store) {
 	for ctx.Err() == nil {
 		c := claim(t.name, long)
 		c.Waits = t.wait
-		l, err := acquire(ctx, st, c)
+		l, err := st.Acquire(ctx, c)
 		for began := time.Now(); errors.Is(err, store.ErrHeld) && ctx.Err() == nil; c.Waited = time.Since(began) {
 			time.Sleep(time.Millisecond)
-			l, err = acquire(ctx, st, c)
+			l, err = st.Acquire(ctx, c)
 		}
 		if err == nil {
 			t.hold(l)
@@ -181,7 +181,7 @@ func (t *turns) fail(err error) {
 func (s *suite) useAllOperations(st store.Store, name string) error {
 	ctx := s.Context()
 	c := claim(name, long)
-	l, err := acquire(ctx, st, c)
+	l, err := st.Acquire(ctx, c)
 	if err := showsOwnRow(c, l, err); err != nil {
 		return fmt.Errorf("acquire %q: %w", name, err)
 	}

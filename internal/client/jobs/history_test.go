@@ -32,13 +32,13 @@ func TestRunCountsAsASlotOnlyIfItsRecordSaysSo(t *testing.T) {
 		run    Run
 		counts bool
 	}{
-		"a job with a year in its name":     {Run{Name: "import (2025)"}, false},
-		"a job with a number in its name":   {Run{Name: "import (2)"}, false},
-		"the first slot of such a job":      {Run{Name: "import (2)", Slots: 4, Slot: 1}, false},
-		"a further slot of such a job":      {Run{Name: "import (2) (2)", Slots: 4, Slot: 2}, false},
-		"a slot":                            {Run{Name: "import (2)", Slots: 4, Slot: 2}, true},
-		"a slot, recorded by release 0.5.0": {Run{Name: "import (2)", Slots: 4}, true},
-		"a number beyond its slots":         {Run{Name: "import (2025)", Slots: 4}, false},
+		"a job with a year in its name":      {Run{Name: "import (2025)"}, false},
+		"a job with a number in its name":    {Run{Name: "import (2)"}, false},
+		"the first slot of such a job":       {Run{Name: "import (2)", Slots: 4, Slot: 1}, false},
+		"a further slot of such a job":       {Run{Name: "import (2) (2)", Slots: 4, Slot: 2}, false},
+		"a slot":                             {Run{Name: "import (2)", Slots: 4, Slot: 2}, true},
+		"a slot, in version 2 of the record": {Run{Name: "import (2)", Slots: 4}, true},
+		"a number beyond its slots":          {Run{Name: "import (2025)", Slots: 4}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.run.Outcome = Succeeded

@@ -71,7 +71,6 @@ var errDown = &store.UnavailableError{Err: errors.New("connection refused")}
 
 func isBeginning(c store.Claim) bool { return strings.Contains(c.Metadata, `"outcome":"running"`) }
 
-// Release 0.4.0 shows each row as a run, so a second row would appear there as a run that never ended.
 func TestRunsThatEndTogetherHaveOneRowEach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var rows sync.Map

@@ -1,6 +1,6 @@
 // Package link is the private side of a guard: what package mutex and its adapters need from it, but applications do not.
 //
-// An exported name has to be supported forever, and nothing here is useful outside this module. So a guard.Guard embeds a
+// Nothing here is useful outside this module, and users could come to rely on an exported name. So a guard.Guard embeds a
 // [Private] under an unexported alias, and [Of] returns the methods that it holds. They are implemented in guard/link.go.
 package link
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"maps"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -59,9 +58,8 @@ func (s *failing) List(context.Context, string) iter.Seq2[store.Lease, error] {
 
 func errorOf[T any](_ T, err error) error { return err }
 
-// failures returns the errors of many calls during an outage: those that wrap the store's error, and those that have
-// its type.
-func failures(t *testing.T, fail func(op string) error) (wrapped, bare map[string]error) {
+// failures returns the errors of many calls during an outage.
+func failures(t *testing.T, fail func(op string) error) map[string]error {
 	ctx, st := t.Context(), &failing{Store: memory.New(), fail: fail}
 	c, err := mutex.New(st, mutex.Config{NoBreaker: true})
 	require.NoError(t, err)
@@ -77,15 +75,15 @@ func failures(t *testing.T, fail func(op string) error) (wrapped, bare map[strin
 	st.down.Store(true)
 	defer st.down.Store(false)
 	_, _, holder := c.Holder(ctx, "a")
-	wrapped = map[string]error{
+	errs := map[string]error{
 		"Holder": holder, "History": errorOf(c.History(ctx, "a")), "Resume": c.Resume(ctx, "a"),
 		"TryLock": errorOf(c.TryLock(ctx, "a")), "Current": errorOf(observer.Current(ctx)),
+		"Unlock": g.Unlock(), "Health": c.Health(ctx).Store,
 	}
-	bare = map[string]error{"Unlock": g.Unlock(), "Health": c.Health(ctx).Store}
-	bare["TryRenew"] = l.TryRenew(ctx)
-	bare["TryRelease"] = l.TryRelease(ctx)
-	bare["TryAcquire"] = l.TryAcquire(ctx)
-	return wrapped, bare
+	errs["TryRenew"] = l.TryRenew(ctx)
+	errs["TryRelease"] = l.TryRelease(ctx)
+	errs["TryAcquire"] = l.TryAcquire(ctx)
+	return errs
 }
 
 // isRetried reports whether a job that has failed with err runs again.
@@ -99,30 +97,20 @@ func isRetried(t *testing.T, err error) bool {
 
 func TestJobKeepsItsRetryUnlessItMayHaveCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		wrapped, bare := failures(t, func(string) error { return errTimeout })
-		for _, errs := range []map[string]error{wrapped, bare} {
-			for call, err := range errs {
-				require.ErrorIs(t, err, store.ErrUnavailable, call)
-				require.True(t, isRetried(t, err), call)
-				require.False(t, isRetried(t, errors.Join(err, errTimeout)), call)
-			}
+		for call, err := range failures(t, func(string) error { return errTimeout }) {
+			require.ErrorIs(t, err, store.ErrUnavailable, call)
+			require.True(t, isRetried(t, err), call)
+			require.False(t, isRetried(t, errors.Join(err, errTimeout)), call)
 		}
 	})
 }
 
-func TestStateAddsNoLayerAroundTheStoresError(t *testing.T) {
+func TestStateDoesNotHideTheStoresError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		wrapped, bare := failures(t, func(string) error { return errTimeout })
-		for call, err := range wrapped {
-			bare[call] = errors.Unwrap(err)
-		}
-		for call, err := range bare {
-			_, ok := err.(*store.UnavailableError) //nolint:errorlint // applications do this
-			require.True(t, ok, "%s: %T", call, err)
+		for call, err := range failures(t, func(string) error { return errTimeout }) {
+			require.ErrorAs(t, err, new(*store.UnavailableError), call)
 			require.ErrorIs(t, err, errTimeout.Err, call)
 		}
-		require.ErrorIs(t, bare["Unlock"], errTimeout)
-		require.EqualError(t, bare["Unlock"], errTimeout.Error())
 	})
 }
 
@@ -142,8 +130,7 @@ func TestStateOfAnErrorThatNoCallHasMarked(t *testing.T) {
 func TestErrIsTheDriversError(t *testing.T) {
 	for _, unclear := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			wrapped, all := failures(t, func(op string) error { return &store.UnavailableError{Op: op, Unclear: unclear, Err: errTimeout.Err} })
-			maps.Copy(all, wrapped)
+			all := failures(t, func(op string) error { return &store.UnavailableError{Op: op, Unclear: unclear, Err: errTimeout.Err} })
 			for call, err := range all {
 				down, ok := errors.AsType[*store.UnavailableError](err)
 				require.True(t, ok, call)

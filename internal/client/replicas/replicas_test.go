@@ -74,6 +74,11 @@ func (m mute) Replicas() int {
 
 func (m mute) Confirm(context.Context, []store.Lease) ([]time.Time, error) { return nil, nil }
 
+// uncounted is a store that has Confirm, but not Replicas.
+type uncounted struct{ store.Store }
+
+func (uncounted) Confirm(context.Context, []store.Lease) ([]time.Time, error) { return nil, nil }
+
 func TestWhoConfirms(t *testing.T) {
 	p := memory.New()
 	for name, c := range map[string]struct {
@@ -84,6 +89,7 @@ func TestWhoConfirms(t *testing.T) {
 		"a Confirmer without replicas":            {faultstore.Wrap(mute{p, false}), false},
 		"a Confirmer with replicas":               {faultstore.Wrap(mute{p, true}), true},
 		"a Confirmer around one without replicas": {outer{mute{p, false}}, true},
+		"Confirm without Replicas":                {uncounted{p}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			require.Equal(t, c.want, New(c.st, clock.System()) != nil)

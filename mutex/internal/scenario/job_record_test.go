@@ -219,7 +219,7 @@ func TestPauseIsOverWhenItsRowIsGone(t *testing.T) {
 	})
 }
 
-// listsRecords is a store that predates the hidden-records rule, and lists records as locks.
+// listsRecords is a store that does not follow the hidden-records rule, and lists records as locks.
 type listsRecords struct{ *memory.Store }
 
 func (s listsRecords) List(ctx context.Context, prefix string) iter.Seq2[store.Lease, error] {

@@ -101,8 +101,8 @@ func (r *rig) owner(name string) string {
 
 var errDown = errors.New("connection refused")
 
-// forReaders is the metadata of the name's row while readers hold it. It must not change, because earlier versions
-// write and compare the same text.
+// forReaders is the metadata of the name's row while readers hold it. It must not change, because every client of the
+// table has to write and compare the same text.
 const forReaders = "for readers that wait"
 
 func mustLock(t *testing.T, c *Client, name string, opts ...Option) *Guard {

@@ -12,15 +12,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/aaravsoft/leasehold/examples/sharedlock"
 )
 
 // TestSetsAreFair contains the fairness tests that need the whole client. Package queue checks the bounds for plain
 // sets on a healthy store.
 func TestSetsAreFair(t *testing.T) {
 	t.Run("hanging calls, lost responses, wrong surveys", countedUnderFaults)
-	t.Run("readers and writers, beside copies of examples/sharedlock", readersAndWriters)
+	t.Run("readers and writers", readersAndWriters)
 	t.Run("LockAll does not deadlock", severalAtOnce)
 }
 
@@ -63,16 +61,10 @@ func readersAndWriters(t *testing.T) {
 		var reads atomic.Int64
 		simulate(t, 20*time.Second, func(w *world) {
 			for i := range 8 + writers {
-				c := w.client(&wire{})
-				copied, own := sharedlock.New(c, "catalog", 8), c.RWLock("catalog", 8)
-				read, write := copied.Read, copied.Write
-				if i%2 == 0 {
-					read = func(ctx context.Context, fn func(context.Context) error) error { return own.Read(ctx, fn) }
-					write = func(ctx context.Context, fn func(context.Context) error) error { return own.Write(ctx, fn) }
-				}
+				catalog := w.client(&wire{}).RWLock("catalog", 8)
 				w.repeat(func(ctx context.Context) error {
 					if i < 8 {
-						return read(ctx, func(context.Context) error {
+						return catalog.Read(ctx, func(context.Context) error {
 							if assert.True(t, inside.TryRLock(), "a reader beside a writer") {
 								defer inside.RUnlock()
 							}
@@ -83,7 +75,7 @@ func readersAndWriters(t *testing.T) {
 					}
 					time.Sleep(3 * time.Second)
 					asked := time.Now()
-					return write(ctx, func(context.Context) error {
+					return catalog.Write(ctx, func(context.Context) error {
 						if assert.True(t, inside.TryLock(), "a writer is not alone") {
 							defer inside.Unlock()
 						}

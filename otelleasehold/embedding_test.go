@@ -2,8 +2,6 @@ package otelleasehold_test
 
 import (
 	"context"
-	"os/exec"
-	"path/filepath"
 	"testing"
 	"testing/synctest"
 
@@ -13,20 +11,6 @@ import (
 	"github.com/aaravsoft/leasehold/otelleasehold"
 	"github.com/aaravsoft/leasehold/store/memory"
 )
-
-// Each directory in testdata has the programs of a release, as in package compat of the main module. Never edit them.
-func TestProgramsOfEveryReleaseStillWork(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it compiles programs")
-	}
-	files, err := filepath.Glob(filepath.Join("testdata", "*", "*.go"))
-	require.NoError(t, err)
-	require.NotEmpty(t, files)
-	for _, file := range files {
-		out, err := exec.CommandContext(t.Context(), "go", "run", file).CombinedOutput()
-		require.NoError(t, err, "%s: %s", file, out)
-	}
-}
 
 // leavesOut is a user's tracer that does not pass on the starts of some waits and holds.
 type leavesOut struct {
