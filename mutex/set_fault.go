@@ -19,8 +19,8 @@ func (q *setQueue) confirmationCanceled() bool {
 	return errors.Is(q.last, ErrNotConfirmed) && errors.Is(q.last, context.Canceled)
 }
 
-// stalled reports whether a request hangs, or has waited for too long for the replicas or in the concurrency limiter.
-func (q *setQueue) stalled() bool {
+// isDelayed reports whether a request hangs, or has waited for too long for the replicas or in the concurrency limiter.
+func (q *setQueue) isDelayed() bool {
 	// The response to a survey resets q.asked, even while a bid hangs.
 	hangs := isOverdue(q.asked, maxGrace) || isOverdue(q.rules.OldestBid(), maxGrace)
 	replicasLag := isOverdue(q.rules.OldestUnconfirmed(), maxGrace)
@@ -29,16 +29,16 @@ func (q *setQueue) stalled() bool {
 	return hangs || replicasLag || q.client.limiter.KeepsBack(time.Now(), &q.callers.Ticket, responded)
 }
 
-// reportFault tells the rules whether callers that cannot get a name must still wait for a response.
-func (q *setQueue) reportFault() {
+// updateNeedsResponse tells the rules whether callers that cannot get a name must still wait for a response.
+func (q *setQueue) updateNeedsResponse() {
+	// A delay is reason enough to refuse a caller. Otherwise callers would pile up until the request times out.
+	hasReason := q.hasRefusal() || q.confirmationCanceled() || q.isDelayed()
+
 	switch {
-	case q.hasRefusal(), q.confirmationCanceled():
-		q.rules.Faulted = false
-	case q.stalled():
-		q.rules.Faulted = false // the delay is the reason now, and callers would pile up until the request times out
-	case q.rules.AwaitsReplicas(): // a pending confirmation neither begins a fault nor ends one
-	default:
-		q.rules.Faulted = true
+	case hasReason:
+		q.rules.NeedsResponse = false
+	case !q.rules.AwaitsReplicas(): // a pending confirmation neither begins a fault nor ends one
+		q.rules.NeedsResponse = true
 	}
 }
 

@@ -84,17 +84,17 @@ func TestOldestUnconfirmed(t *testing.T) {
 
 func TestSurplusCallerLeavesAsSoonAsThereIsAReason(t *testing.T) {
 	for name, test := range map[string]struct {
-		holds, faulted bool
-		atOnce         bool
+		holds, needsResponse bool
+		atOnce               bool
 	}{
 		"the process holds nothing":                 {},
 		"the process holds a name":                  {holds: true, atOnce: true},
-		"the process holds a name, but has a fault": {holds: true, faulted: true},
+		"the process holds a name, but has a fault": {holds: true, needsResponse: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			now := time.Unix(1e9, 0)
 			s := setOfTwo(t, now, test.holds)
-			s.Faulted = test.faulted
+			s.NeedsResponse = test.needsResponse
 			surplus := &Caller{Until: now, Grace: time.Second}
 			s.Join(now, &Caller{})
 			s.Join(now, &Caller{})
