@@ -119,5 +119,5 @@ func TestErrorsAndNotesAreMaskedOnReading(t *testing.T) {
 	const text = "see postgres://app:s3cret@db"
 	history, err := Read(t.Context(), storeWith(t, Run{Name: "job", Outcome: Failed, Detail: text}, Run{Name: "job", Outcome: Paused, Detail: text}), "job")
 	require.NoError(t, err)
-	assert.Equal(t, []string{"see postgres://app:xxxxx", "see postgres://app:xxxxx"}, []string{history[0].Detail, history[1].Detail})
+	assert.Equal(t, []string{"see postgres://xxxxx", "see postgres://xxxxx"}, []string{history[0].Detail, history[1].Detail})
 }

@@ -193,7 +193,7 @@ func TestCredentialsAreNotStoredInTheHistory(t *testing.T) {
 		failure := errors.New(`Post "https://hooks.example/s3cret": open postgres://app:s3cret@db/x: refused`)
 		_, err := c.Once(t.Context(), "job", time.Minute, works(0, failure))
 		require.Equal(t, failure, err)
-		assert.Equal(t, `Post "https://hooks.example": open postgres://app:xxxxx`, history(t, c, "job")[0].Detail)
+		assert.Equal(t, `Post "https://hooks.example": open postgres://xxxxx`, history(t, c, "job")[0].Detail)
 
 		require.NoError(t, c.Pause(t.Context(), "other", time.Hour, "see https://wiki/42, and use app:s3cret@tcp(db)/x"))
 		assert.Equal(t, "see https://wiki/42, and use app:xxxxx", history(t, c, "other")[0].Detail)
