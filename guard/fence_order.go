@@ -3,16 +3,21 @@ package guard
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
+
+	"github.com/aaravsoft/leasehold/store"
 )
 
 // fenceInOrder fences the grants in tx, which id identifies. It sorts the slice, because SQL Server's fence is exclusive,
-// so transactions that fenced two locks in different orders could deadlock.
-func fenceInOrder(ctx context.Context, tx any, id txID, grants []*Control) error {
+// so transactions that fenced two locks in different orders could deadlock. outer lists those of the grants that belong
+// only to outer locks.
+func fenceInOrder(ctx context.Context, tx any, id txID, grants, outer []*Control) error {
 	slices.SortStableFunc(grants, compareLocks)
 
-	var queues []*fenceQueue // other fences wait in these until this one has finished
+	// Queue for all locks first. A row that was fenced already could not be renewed during the wait for the next lock.
+	var queues []*fenceQueue
 	for i, c := range grants {
 		beginsLock := i == 0 || compareLocks(grants[i-1], c) != 0
 		if beginsLock && c.fenceQueue() != nil {
@@ -20,14 +25,20 @@ func fenceInOrder(ctx context.Context, tx any, id txID, grants []*Control) error
 			defer leave()
 			queues = append(queues, c.fenceQueue())
 		}
+	}
 
-		if err := c.grant.Fence(ctx, tx); err != nil {
+	for _, c := range grants {
+		err := c.grant.Fence(ctx, tx)
+		if errors.Is(err, store.ErrLost) && slices.Contains(outer, c) && c.isOutlivedBy(ctx) {
+			continue // it was unlocked since it was listed, and would not be listed now
+		}
+		if err != nil {
 			return err
 		}
 
 		c.fenceQueue().advance(id)
 		for _, q := range queues {
-			q.advance(id)
+			q.advance(id) // other fences wait there until this one has finished
 		}
 	}
 	return nil
@@ -37,8 +48,8 @@ func fenceInOrder(ctx context.Context, tx any, id txID, grants []*Control) error
 // [composite] that have their own grant.
 //
 // The lock with the most rows comes first. A fenced row may block its renewal, so a lock with a short TTL must not stay
-// fenced during the long fence of another lock. Locks of one size follow the order of their names, as [Guard.Fence] asks
-// of applications.
+// fenced during the long fence of another lock. Locks of one size follow the order of their names. [Guard.Fence] asks
+// applications to use the same order.
 func compareLocks(a, b *Control) int {
 	aName, aRows := a.lock()
 	bName, bRows := b.lock()

@@ -10,7 +10,7 @@ import (
 // learns of a loss late, and a cancellation does not recall a commit that was sent. So DoTx fences these locks too.
 
 // outerGrants returns the grants of the outer locks that the guard's DoTx has to fence. The caller must check afterward
-// that the guard's context is still live, because locks that have been unlocked are left out.
+// that the guard's context is still live, because the slots of a writer are left out once it has unlocked.
 func (g *Guard) outerGrants() []*Control {
 	client := g.control.shared.Client
 	if client == nil || client.Dialect.FencesConflict() {
@@ -50,19 +50,20 @@ func (g *Guard) directCancelers() (guards []*Guard) {
 		parent = g.joined.caller
 	}
 
-	// [cancelerOf] can be wrong about a context of the application's own type. If that guard has been unlocked while the
-	// work continues, the work is evidently independent of it.
 	outer := cancelerOf(parent)
-	if outer != nil && !outer.hasEnded() {
+	if outer != nil && !outer.control.isOutlivedBy(parent) {
 		guards = append(guards, outer)
 	}
 	return guards
 }
 
-// hasEnded reports whether the guard's grant has been unlocked, and its context has been canceled. Unlike Err,
-// context.Cause waits for a cancellation that is still on its way to the derived contexts.
-func (g *Guard) hasEnded() bool {
-	return g.control.State().Unlocked && context.Cause(g.control.ctx) != nil
+// isOutlivedBy reports whether the grant has been unlocked, but ctx is still live. That proves that the work under ctx does
+// not depend on the grant. It may be a later name of a LockAll, or [cancelerOf] may have misjudged a custom context.
+//
+// The order of the checks matters. Unlock cancels the derived contexts while it holds the mutex that context.Cause takes.
+// So once Cause has reported the cancellation, ctx reports it too, unless it is independent.
+func (c *Control) isOutlivedBy(ctx context.Context) bool {
+	return c.State().Unlocked && context.Cause(c.ctx) != nil && ctx.Err() == nil
 }
 
 // cancelerOf returns the innermost guard that ctx carries, if ctx is canceled when that guard's context is. It returns nil

@@ -2,8 +2,8 @@ package mutex
 
 import "runtime"
 
-// watchForPanic returns a function that reports whether its caller was deferred until a panic or a runtime.Goexit that
-// has begun after this call. A deferred function may run a whole job during an earlier panic, which must not count.
+// watchForPanic returns a function that reports whether a panic or a runtime.Goexit is unwinding the calling goroutine. A
+// panic that was in progress before this call does not count, because one of its deferred functions may run a whole job.
 //
 // recover cannot be used, because it would stop the panic, and works only if Unlock itself is the deferred function.
 func watchForPanic() (panicked func() bool) {

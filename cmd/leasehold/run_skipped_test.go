@@ -49,7 +49,7 @@ func TestSkippedTickIsReportedOnlyAfterACrash(t *testing.T) {
 			a.notices.Flush()
 
 			if test.crashed {
-				assert.Contains(t, said.String(), "stopped renewing")
+				assert.Contains(t, said.String(), "probably crashed")
 			} else {
 				assert.Empty(t, said.String())
 			}

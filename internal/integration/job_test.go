@@ -35,7 +35,7 @@ func TestOnceTellsACrashedRunFromALiveOne(t *testing.T) {
 
 			const ttl = time.Second
 			require.EventuallyWithT(t, func(t *assert.CollectT) {
-				assert.ErrorContains(t, once(ttl), "stopped renewing")
+				assert.ErrorContains(t, once(ttl), "probably crashed")
 			}, time.Minute, ttl/4)
 
 			results, err := s.locks.Store().Renew(t.Context(), []store.Claim{run})

@@ -74,7 +74,7 @@ func TestLoseAcceptsTheNameOfASemaphore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kit := mutextest.New(t, mutex.Config{})
 		kit.Hold("exports")
-		namesake, err := kit.Client.Lock(t.Context(), "exports (2)") // it has the name of a slot, but is a plain lock
+		namesake, err := kit.Client.Counted("exports (2)", 1).Lock(t.Context()) // it only has the name of a slot of "exports"
 		require.NoError(t, err)
 		defer namesake.Unlock()
 		slot, err := kit.Client.Counted("exports", 3).Lock(t.Context())

@@ -58,7 +58,7 @@ func Unrenewed(held *store.HeldError, ttl time.Duration) bool {
 }
 
 // Crashed explains why a tick is skipped if the run that holds its lock is [Unrenewed].
-const Crashed = "its run has stopped renewing the lock without finishing, so the work of this tick may be incomplete"
+const Crashed = "its run has not renewed the lock for a whole TTL, so it has probably crashed without finishing this tick"
 
 // mayBeRunning reports whether the owner in a refusal could be a run that is still working. A job's lock never has a handle.
 func mayBeRunning(held *store.HeldError) bool {

@@ -74,7 +74,7 @@ func TestOnceReportsARunThatHasCrashed(t *testing.T) {
 			r.sleepUntil(3 * time.Second)
 			ran, err := other.Once(t.Context(), "job", time.Minute, works(0, nil))
 			require.ErrorIs(t, err, ErrHeld)
-			require.ErrorContains(t, err, "stopped renewing")
+			require.ErrorContains(t, err, "probably crashed")
 			require.False(t, ran)
 
 			r.sleepUntil(time.Minute + time.Second)

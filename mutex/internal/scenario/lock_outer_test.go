@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -22,6 +23,7 @@ type fenceLog struct {
 	*memory.Store
 	dialect.Private
 	before func(name string) // may be nil
+	fail   error             // if it is set, each fence returns it
 
 	mu        sync.Mutex
 	names     []string
@@ -38,6 +40,10 @@ func (f *fenceLog) Fence(ctx context.Context, tx any, grant store.Lease) error {
 	f.names = append(f.names, grant.Name)
 	f.idleLimit = dialect.NotesOf(ctx).IdleLimit
 	f.mu.Unlock()
+
+	if f.fail != nil {
+		return f.fail
+	}
 	return f.Store.Fence(ctx, tx, grant)
 }
 
@@ -49,6 +55,11 @@ type ownLifetime struct {
 
 func (c ownLifetime) Done() <-chan struct{} { return c.life.Done() }
 func (c ownLifetime) Err() error            { return c.life.Err() }
+
+// hiddenParent is a custom context whose parent cannot be found, because it embeds that parent under another name.
+type hiddenParent struct{ parentContext }
+
+type parentContext = context.Context
 
 // holdThen holds a lock that was acquired by lock while fn runs.
 func holdThen(lock func() (*Guard, error), fn func(context.Context) error) error {
@@ -158,6 +169,9 @@ func TestDoTxFencesTheLocksWhoseLossWouldCancelIt(t *testing.T) {
 			outer, _ := FromContext(x.ctx, "outer")
 			require.NoError(x.t, outer.Unlock())
 			return order(x, ownLifetime{x.ctx, x.t.Context()})
+		}},
+		"a custom context that hides its parent": {[]string{"order", "outer"}, func(x call) error {
+			return order(x, hiddenParent{timed(x, x.ctx)})
 		}},
 		"the lock of another client": {[]string{"order"}, func(x call) error { return x.other.DoTx(x.ctx, x.db, "order", noChange) }},
 		"through the lock of another client": {[]string{"order", "outer"}, func(x call) error {
@@ -315,4 +329,79 @@ func TestExclusiveFencesTakeTurnsAtAnOuterLock(t *testing.T) {
 			assert.Equal(t, 8, atOuterRow.total)
 		})
 	}
+}
+
+// A row that is fenced blocks its renewals, so no row may be fenced during the wait for another lock's turn.
+func TestExclusiveFenceWaitsForItsTurnBeforeItLocksARow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, db := newRig(t), emptydb.Open(t)
+		rules := dialect.Rules{FenceBlocksRenewal: true, FenceIsExclusive: func() bool { return true }}
+		st := &fenceLog{Store: r.mem, Private: dialect.Hide(rules)}
+		c := r.on(st, Config{})
+		outer := mustLock(t, c, "the leader")
+		defer outer.Unlock()
+
+		var fencedAt sync.Map
+		st.before = func(name string) {
+			fencedAt.Store(name, time.Now())
+			time.Sleep(time.Second)
+		}
+
+		var workers sync.WaitGroup
+		for i := range 8 {
+			workers.Go(func() {
+				assert.NoError(t, c.DoTx(outer.Context(), db.DB, nth(i), noChange))
+				began, _ := fencedAt.Load(nth(i))
+				assert.Equal(t, 2*time.Second, time.Since(began.(time.Time)))
+			})
+		}
+		workers.Wait()
+	})
+}
+
+func TestDoTxOutlivesAnOuterRowThatItDoesNotDependOn(t *testing.T) {
+	for name, start := range map[string]func(*testing.T, *Client) (work context.Context, unneeded *Guard){
+		"a later name of a LockAll": func(t *testing.T, c *Client) (context.Context, *Guard) {
+			all := joinAll(t, c, t.Context(), "a", "z")
+			return all[0].Context(), all[1]
+		},
+		"the lock of the caller of background work": func(t *testing.T, c *Client) (context.Context, *Guard) {
+			g := mustLock(t, c, "z")
+			return ownLifetime{g.Context(), t.Context()}, g
+		},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			r, db := newRig(t), emptydb.Open(t)
+			st := &fenceLog{Store: r.mem}
+			c := r.on(st, three())
+			work, unneeded := start(t, c)
+			st.before = func(name string) {
+				if name == unneeded.Name() {
+					require.NoError(t, unneeded.Unlock())
+				}
+			}
+
+			require.NoError(t, c.DoTx(work, db.DB, "order", noChange))
+			assert.EqualValues(t, 1, db.Commits.Load())
+		})
+	}
+}
+
+// The store's fence may report the missing row before it notices that its context is canceled.
+func TestDoTxDoesNotOutliveAnOuterRowThatItDependsOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, db := newRig(t), emptydb.Open(t)
+		st := &fenceLog{Store: r.mem}
+		c := r.on(st, three())
+		outer := mustLock(t, c, "outer")
+		st.before = func(name string) {
+			if name == "outer" {
+				require.NoError(t, outer.Unlock())
+				st.fail = ErrLost
+			}
+		}
+
+		require.ErrorIs(t, c.DoTx(outer.Context(), db.DB, "order", noChange), ErrLost)
+		assert.Zero(t, db.Commits.Load())
+	})
 }
