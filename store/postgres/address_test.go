@@ -79,6 +79,7 @@ var addresses = []struct{ text, to, says string }{
 	{"export DATABASE_URL=postgres://app:S3cret@db/orders", "", "name of a variable"},
 	{"spring.datasource.url=jdbc:postgresql://db/orders", "", "name of a variable"},
 	{"p\x00o\x00s\x00t\x00", "", "UTF-8"},
+	{"\xff\xfepostgres://db/orders", "", "UTF-8"},
 	{"Host=db;Database=orders;Password=S3cret", "", "separate parameters with spaces"},
 	{"Driver={PostgreSQL Unicode};Server=db;Pwd=S3cret", "", "separate parameters with spaces"},
 	{"host=db;pooling=true", "", "separate parameters with spaces"},
@@ -182,7 +183,7 @@ func TestReplicasAreCheckedAndEachWarningComesOnce(t *testing.T) {
 	assert.Equal(t, 1, strings.Count(s.Advice(), "keepalives"))
 }
 
-// FuzzAddressIsNeverRedirected compares with the driver alone, which is what older programs use.
+// FuzzAddressIsNeverRedirected compares with the driver alone, which is what other programs use.
 func FuzzAddressIsNeverRedirected(f *testing.F) {
 	ownEnvironment(f)
 	for _, a := range addresses {

@@ -64,9 +64,8 @@ func trustAs(used, now *tls.Config) {
 // be read now, or if the string now names another server, user or database than c, because a service file or the
 // environment has changed.
 func (a *address) reread(ctx context.Context, c *pgconn.Config) *pgconn.Config {
-	file := func(key string) string { return cmp.Or(a.param(key), os.Getenv("PG"+strings.ToUpper(key))) }
 	passfile := pgpass.Path(a.param("passfile"))
-	files := []string{passfile, file("servicefile"), file("sslrootcert"), file("sslcert"), file("sslkey")}
+	files := []string{passfile, a.namedFile("servicefile"), a.namedFile("sslrootcert"), a.namedFile("sslcert"), a.namedFile("sslkey")}
 	if slices.ContainsFunc(files, secret.IsStream) {
 		return nil
 	}
