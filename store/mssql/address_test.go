@@ -210,7 +210,7 @@ func TestDiagnoseAdvisesAgainstSystemDatabases(t *testing.T) {
 	assert.Empty(t, adviseOnDatabase("orders"))
 }
 
-// FuzzAddressIsNeverRedirected compares with the driver alone, which is what older programs use. The CLI passes a URL
+// FuzzAddressIsNeverRedirected compares with the driver alone, which is what other programs use. The CLI passes a URL
 // on in the form in which package dsn formats it.
 func FuzzAddressIsNeverRedirected(f *testing.F) {
 	for _, a := range addresses {

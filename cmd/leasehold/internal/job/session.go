@@ -27,8 +27,8 @@ const (
 	Daemon                   // the command started the process in a session of its own, so it may outlive the run
 )
 
-// EnclosureIn returns how this process, whose environment is env, relates to the run with the given owner ID. Earlier
-// releases do not pass on their session, so all processes under their runs count as inside.
+// EnclosureIn returns how this process, whose environment is env, relates to the run with the given owner ID. If env lacks
+// the session of that run, the process counts as inside.
 func EnclosureIn(env environ.List, owner string) Enclosure {
 	if !slices.Contains(EnclosingOwners(env), owner) {
 		return Outside
