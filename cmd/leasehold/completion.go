@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -65,9 +64,9 @@ func (a *app) completeName(cmd *cobra.Command, args []string, prefix string) ([]
 // completeJob completes NAME with the names of jobs.
 func (a *app) completeJob(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	return a.suggest(cmd, args, func(ctx context.Context, st store.Inspector, offer func(word, about string)) {
-		all, _, _ := jobs.ReadAll(ctx, st, prefix, math.MaxInt)
-		for _, history := range all {
-			offer(history[0].Name, history.Current().Word())
+		overview, _ := jobs.ReadOverview(ctx, st, prefix, jobs.Limit{})
+		for _, job := range overview.Jobs {
+			offer(job.Name, job.Current.Word())
 		}
 	})
 }

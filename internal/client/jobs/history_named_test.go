@@ -2,7 +2,6 @@ package jobs
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -31,7 +30,7 @@ func TestReadNamedAgreesWithReadAll(t *testing.T) {
 				runs = append(runs, Run{Name: fmt.Sprint("other/", i), Outcome: Succeeded})
 			}
 			st := storeWith(t, runs...)
-			all, _, err := ReadAll(t.Context(), st, "", math.MaxInt)
+			all, err := ReadAll(t.Context(), st, "")
 			require.NoError(t, err)
 
 			for _, first := range named {
