@@ -274,7 +274,7 @@ func editRequest(ctx context.Context, locks *mutex.Client) error {
 
 // startExport prints the message that it would enqueue: start-export
 func startExport(ctx context.Context, locks *mutex.Client) error {
-	return handles.StartExport(ctx, locks, "42", func(m handles.Message) error { return json.NewEncoder(os.Stdout).Encode(m) })
+	return handles.StartExport(ctx, locks, 42, func(m handles.Message) error { return json.NewEncoder(os.Stdout).Encode(m) })
 }
 
 // handleExport prints its fencing token if it gets to run the export: handle-export MESSAGE

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strconv"
 	"time"
 
 	"github.com/aaravsoft/leasehold/mutex"
@@ -11,13 +12,13 @@ import (
 
 // Message asks a worker to export an account. It can be encoded as JSON.
 type Message struct {
-	Account string
+	Account int
 	Handle  mutex.Handle
 }
 
 // StartExport enqueues the export of an account. The error is mutex.ErrHeld while an export is queued or running.
-func StartExport(ctx context.Context, locks *mutex.Client, account string, enqueue func(Message) error) error {
-	guard, err := locks.TryLock(ctx, "export/"+account)
+func StartExport(ctx context.Context, locks *mutex.Client, account int, enqueue func(Message) error) error {
+	guard, err := locks.TryLock(ctx, "export/"+strconv.Itoa(account))
 	if err != nil {
 		return err
 	}
