@@ -5,21 +5,25 @@ import (
 	"time"
 )
 
-// restFactor is how many times as long as a reading took the store is left alone afterwards.
+// After a reading, the store is left alone for restFactor times as long as the reading took.
 const restFactor = 10
 
-// A reading that has waited 5 s for the store would call for a rest of 50 s, but the page should recover within 10 s after
-// an outage. So such a wait counts only as shortWait, and the rest of it is made up for over the next minutes.
+// A reading that has waited 5 s for the store would require a rest of 50 s, but the page should recover within 10 s after
+// an outage. So such a wait counts only as shortWait. To make up for that, the readings of the next minutes are limited
+// more strictly.
 const (
-	// shortWait is as long as the stores let a statement run anyway, even if it is canceled.
+	// shortWait is the time for which the stores let a statement run even if it is canceled, so giving up sooner would
+	// save nothing.
 	shortWait = 500 * time.Millisecond
 
-	// After a failure, the rest is a little longer, and readings give up on a response after a short wait. That goes on for
-	// impatienceFactor times as long as the failure took. It has to end, because the store may have become slow for good.
+	// After a failure, the rest is a little longer, and readings give up on a response after a short wait. They do so for
+	// impatienceFactor times as long as the failed reading took. That period has to end, because the store may have
+	// become permanently slow.
 	failureRestFactor = 12
 	impatienceFactor  = 60
 
-	// After a stall that a reading has survived, stalls count in full for stallFactor times as long.
+	// If a reading succeeds after a stall, that stall counts only as shortWait. Further stalls then count in full, for
+	// stallFactor times as long as the first one took.
 	stallFactor = 120
 )
 
@@ -29,10 +33,10 @@ type pace struct {
 	restUntil      time.Time
 	impatientUntil time.Time
 	strictUntil    time.Time     // until then, stalls count in full
-	latency        time.Duration // how long the store needs for a response when it is well, or zero if that is unknown
+	latency        time.Duration // the store's response time when it is healthy, or zero if that is unknown
 }
 
-// usualWait returns the time within which a store that is well responds.
+// usualWait returns the time within which a healthy store responds.
 func (p *pace) usualWait() time.Duration { return min(max(shortWait, 2*p.latency), readLimit) }
 
 // patience returns how long a reading that begins now waits for each response.
@@ -46,7 +50,7 @@ func (p *pace) patience(now time.Time) time.Duration {
 // succeeded notes a successful reading. slowest is its longest wait for a response.
 func (p *pace) succeeded(began, ended time.Time, slowest time.Duration) {
 	p.latency = min(cmp.Or(p.latency, slowest), slowest)
-	p.latency = max(p.latency, time.Nanosecond) // it is known now, even if the clock is coarse
+	p.latency = max(p.latency, time.Nanosecond) // a coarse clock can measure zero, which would mean "unknown"
 
 	charged := ended.Sub(began)
 	if slowest > p.usualWait() && ended.After(p.strictUntil) {

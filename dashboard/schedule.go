@@ -101,8 +101,9 @@ func (s *schedule) finish(now time.Time, slowest time.Duration) {
 	}
 }
 
-// substitute returns what a prefix can show until its turn comes, or nil. That is the error of the latest reading,
-// because older rows would hide an outage. Otherwise it is the latest reading that covers the prefix.
+// substitute returns the reading that a prefix can show until its turn comes, or nil. If the latest reading has failed,
+// substitute returns that one, because older rows would hide an outage. Otherwise it returns the latest reading that
+// covers the prefix.
 func (s *schedule) substitute(prefix string) *reading {
 	for i, r := range slices.Backward(s.finished) {
 		if r.err != nil {

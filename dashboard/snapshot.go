@@ -17,8 +17,9 @@ const (
 	maxJobs   = 2_000
 )
 
-// readLimit is the timeout of a reading. To stay clear of it on a slow link, each step ends at a certain time after the
-// beginning of the reading, and the counts are then lower bounds too.
+// readLimit is the timeout of a reading. So that a reading does not time out on a slow link, each of its steps has a
+// deadline, which counts from the beginning of the reading. If a step reaches its deadline, the counts are lower bounds
+// too.
 const (
 	readLimit    = limits.Read
 	locksUntil   = readLimit / 4

@@ -28,7 +28,7 @@ const (
 // half of the lease is left, or earlier.
 const overdue = 0.4
 
-// status is the judgment of a snapshot: what state everything is in, and what matters most.
+// status is derived from a snapshot. It has the state of every lock and job, in the order of urgency, and their counts.
 type status struct {
 	locks []lock     // most urgent first
 	jobs  []jobs.Job // most urgent first

@@ -11,7 +11,7 @@ import (
 )
 
 // fenceInOrder fences the grants in tx, which id identifies. It sorts the slice, because SQL Server's fence is exclusive,
-// so transactions that fenced two locks in different orders could deadlock. outer lists those of the grants that belong
+// so transactions that fenced two locks in different orders could deadlock. outer is the subset of the grants that belong
 // only to outer locks.
 func fenceInOrder(ctx context.Context, tx any, id txID, grants, outer []*Control) error {
 	slices.SortStableFunc(grants, compareLocks)
@@ -30,7 +30,7 @@ func fenceInOrder(ctx context.Context, tx any, id txID, grants, outer []*Control
 	for _, c := range grants {
 		err := c.grant.Fence(ctx, tx)
 		if errors.Is(err, store.ErrLost) && slices.Contains(outer, c) && c.isOutlivedBy(ctx) {
-			continue // it was unlocked since it was listed, and would not be listed now
+			continue // the outer lock has just been unlocked, and the work does not depend on it
 		}
 		if err != nil {
 			return err

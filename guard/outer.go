@@ -57,8 +57,9 @@ func (g *Guard) directCancelers() (guards []*Guard) {
 	return guards
 }
 
-// isOutlivedBy reports whether the grant has been unlocked, but ctx is still live. That proves that the work under ctx does
-// not depend on the grant. It may be a later name of a LockAll, or [cancelerOf] may have misjudged a custom context.
+// isOutlivedBy reports whether the grant has been unlocked, but ctx is still live. That proves that the work under ctx
+// does not depend on the grant. For example, ctx may belong to a later name of a LockAll, or [cancelerOf] may have
+// misjudged a custom context.
 //
 // The order of the checks matters. Unlock cancels the derived contexts while it holds the mutex that context.Cause takes.
 // So once Cause has reported the cancellation, ctx reports it too, unless it is independent.

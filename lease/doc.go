@@ -74,7 +74,8 @@
 // # Replicas
 //
 // If the store is configured with Replicas, a grant or a renewal counts only when every replica shows it, so the lease
-// survives any failover during its trust window. A wrapper around such a store must be a [store.Unwrapper].
+// survives any failover during its trust window. If a wrapper hides the replicas, TryAcquire fails with ErrMisconfigured;
+// see [store.Unwrapper].
 //
 // TryAcquire and TryRenew then wait for as long as package mutex does by default, which is 15.3 s for a TTL of 30 s. If
 // a replica is still behind, the error matches ErrUnavailable and mutex.ErrNotConfirmed. To give up sooner, as

@@ -4,10 +4,9 @@ import "strings"
 
 // Records is the prefix of the names of the rows that record the runs of jobs.
 //
-// It begins with the prefix of next-waiter rows, because releases without a job history already hide such rows and
-// reject such names. A no-break space follows for two reasons. No lock's name begins with white space, so no
-// next-waiter row has this prefix. And the character sorts after ASCII, so most index scans for next-waiter rows end
-// before the records.
+// It begins with the prefix of next-waiter rows, because every client of the table hides such rows and rejects such
+// names. A no-break space follows for two reasons. No lock's name begins with white space, so no next-waiter row has this
+// prefix. And the character sorts after ASCII, so most index scans for next-waiter rows end before the records.
 const Records = nextWaiterPrefix + "\u00a0run/"
 
 func isRecord(name string) bool { return strings.HasPrefix(name, Records) }

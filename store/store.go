@@ -95,12 +95,14 @@ type Adviser interface {
 	Advice() string
 }
 
-// Unwrapper is implemented by stores that wrap another one. Every wrapper should implement it, because a client finds
-// the optional interfaces of the inner store through Unwrap. If the inner store has replicas, and a wrapper is neither an
-// Unwrapper nor a [Confirmer], the stores of this module refuse the client's locks with [ErrMisconfigured]. They can do so
-// only if the wrapper passes on the context of Acquire, or one that derives from it.
+// Unwrapper is implemented by stores that wrap another one. Every wrapper should implement it, because a client finds the
+// optional interfaces of the inner store through Unwrap.
 //
-// Calls of those interfaces bypass the wrapper. A wrapper that changes the names of locks must therefore implement
+// A wrapper that is neither an Unwrapper nor a [Confirmer] hides the inner store's replicas from the client. A store of
+// this module that has replicas then refuses every lock with [ErrMisconfigured]. It can detect such a wrapper only if the
+// wrapper passes on the context of Acquire, or one that derives from it.
+//
+// Calls of the optional interfaces bypass the wrapper. A wrapper that changes the names of locks must therefore implement
 // them itself, instead of Unwrap.
 type Unwrapper interface{ Unwrap() Store }
 

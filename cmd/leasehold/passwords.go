@@ -16,8 +16,8 @@ import (
 // isStoreWithPassword reports whether an argument is a value for --store that contains a password.
 func isStoreWithPassword(arg string) bool { return address.IsServer(arg) && address.HasPassword(arg) }
 
-// beforePassword matches an argument that may contain a password, which begins after the one group that matches. It
-// matches too much rather than too little, because a match only shortens a message.
+// beforePassword matches an argument that may contain a password. Each alternative has one group, after which the
+// password begins. The pattern matches too much rather than too little, because a match only shortens a message.
 var beforePassword = regexp.MustCompile(`(?s)` + strings.Join([]string{
 	`((?i:pass|pwd|secret|token|assertion|api_?key)\w*\s*=)`, // PGPASSWORD=… or Server=db;Pwd=…
 	`(://[^\s:/]*:).*@`,                      // postgres://app:…@db
@@ -26,8 +26,8 @@ var beforePassword = regexp.MustCompile(`(?s)` + strings.Join([]string{
 	`\s(?:-u|--user)\s*[^\s:]*(:)`,           // curl -u app:…
 }, "|"))
 
-// hidePasswords makes every message cut an argument off where a password can begin. A slip can put any argument into an
-// error, and cron mails or logs that error.
+// hidePasswords makes every message cut off an argument where a password can begin. After a mistake in the command line,
+// an error can quote any argument, and cron mails or logs that error.
 func (a *app) hidePasswords() {
 	texts := slices.Clone(a.args)
 	for _, arg := range a.args {
@@ -81,7 +81,8 @@ func hasPassword(text string) bool {
 // storedFlags are the flags whose values every reader of the lock table can see.
 var storedFlags = []string{"metadata", "note", "instance", "schema", "table"}
 
-// checkStored refuses to store a password. The subcommands that store no name accept any, because the table may have it.
+// checkStored refuses to store a password. A subcommand that does not store its NAME accepts any name, because the table
+// may already have it.
 func checkStored(cmd *cobra.Command, args []string) error {
 	if takesLock(cmd) && len(args) > 0 && hasPassword(args[0]) {
 		return usagef("NAME contains a password, and names are stored and shown: choose another name")

@@ -14,8 +14,8 @@ import (
 
 // Once returns [mutex.Client.Once] as a task for a scheduler. Each job needs a name of its own.
 //
-// The task does not know its schedule, so an instance that is later than hold repeats the tick. The sample in
-// examples/schedulers.md shows how to skip such a tick, and how to schedule in UTC.
+// The task does not know its schedule, so an instance that starts the task more than hold too late repeats the tick. The
+// sample in examples/schedulers.md shows how to skip such a tick, and how to schedule in UTC.
 func Once(
 	locks *mutex.Client,
 	name string,

@@ -25,7 +25,10 @@ func ExampleDoTx() {
 		_, err := tx.Exec(ctx, "UPDATE accounts SET cents = cents - 100 WHERE id = 42")
 		return err
 	})
-	if errors.Is(err, mutex.ErrUnclear) {
+	switch {
+	case errors.Is(err, mutex.ErrUnclear):
 		log.Print("the payment may have committed: check before you retry it")
+	case err != nil:
+		log.Print("the payment was rolled back: ", err)
 	}
 }

@@ -18,8 +18,9 @@ import (
 
 // Config configures a [Store]. The zero value is ready to use.
 type Config struct {
-	// Schema and Table name the lock table, and default to "lease" and "Leases". Both names are taken literally. No
-	// table is created under a name that is evidently a slip, such as a Table of "lease.Leases" or "[Leases]".
+	// Schema and Table name the lock table, and default to "lease" and "Leases". Both names are taken literally.
+	// [Store.EnsureSchema] and the function [Schema] refuse to create a table under a name that is clearly a mistake,
+	// such as a Table of "lease.Leases" or "[Leases]".
 	Schema string
 	Table  string
 
@@ -31,8 +32,8 @@ type Config struct {
 	// Each connection string must name a database and have ApplicationIntent=ReadOnly, because a secondary may redirect
 	// other connections to the primary. Each secondary must be readable, which is not the default.
 	//
-	// A node inherits nothing from the primary's connection string, so repeat the user, the database and encrypt.
-	// If the primary requires encryption, Open rejects a node that would get Password or PasswordFile without encrypt.
+	// A node inherits nothing from the primary's connection string, so repeat the user, the database and encrypt. If the
+	// primary requires encryption, Open rejects a node that uses Password or PasswordFile but does not set encrypt.
 	Replicas   []string
 	ReplicaDBs []*sql.DB
 

@@ -80,7 +80,7 @@ func ExampleNew() {
 func ExampleOpenConnector() {
 	dsn, done := connect()
 	defer done()
-	// For example azuread.NewConnector, or this one with a token:
+	// For Microsoft Entra ID, call azuread.NewConnector instead.
 	connector, err := mssqldb.NewConnector(dsn + "&connection+timeout=12")
 	if err != nil {
 		panic(err)

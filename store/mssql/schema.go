@@ -153,8 +153,8 @@ WHERE name = DB_NAME();`
 // settings that make leases unsafe. It accepts harmless differences: extra columns that need no value, extra indexes,
 // AFTER triggers, and the collation of a table that the .NET package has created.
 //
-// EnsureSchema creates no table under a name that is evidently a slip (see [Config.Table]), or if the connection
-// string has a place for the database but leaves it empty. Such a table is still accepted if it exists.
+// EnsureSchema creates no table under a name that is clearly a mistake (see [Config.Table]), or if the database's name in
+// the connection string is empty, as in "database=". It still accepts such a table if the table exists.
 //
 // If ctx has a deadline, EnsureSchema waits until then for a server that is unavailable, for example because it is
 // still starting. Without a deadline it makes one attempt. A wrong password is reported at once, unless

@@ -17,8 +17,8 @@ import (
 type Config struct {
 	// Schema is the database that holds the lock table, and defaults to the database in the connection string. Table
 	// defaults to "leasehold_leases", and a second table has its name with the suffix "_tokens". Both names are taken
-	// literally. No table is created under a name that is evidently a slip, such as a Table of "orders.locks" or one in
-	// backticks.
+	// literally. [Store.EnsureSchema] and the function [Schema] refuse to create a table under a name that is clearly a
+	// mistake, such as a Table of "orders.locks" or one in backticks.
 	Schema string
 	Table  string
 
@@ -32,8 +32,9 @@ type Config struct {
 	// it is not empty, a grant or a renewal counts only when all of these nodes show it. Each node except the primary
 	// must have read_only set. See [Store.Confirm].
 	//
-	// A node inherits nothing from the primary's connection string, so repeat the user, the database and the TLS settings.
-	// If the primary requires encryption, Open rejects a node that would get Password or PasswordFile without a TLS mode.
+	// A node inherits nothing from the primary's connection string, so repeat the user, the database and the TLS
+	// settings. If the primary requires encryption, Open rejects a node that uses Password or PasswordFile but does not
+	// set a TLS mode.
 	Replicas []string
 
 	// Password returns the password or token for connection strings that contain none, including those in Replicas. It

@@ -18,7 +18,8 @@ import (
 // Config holds the optional settings of a Store. The zero value is ready to use.
 type Config struct {
 	// Schema and Table name the lock table, and default to "leasehold" and "leases". Both names are taken literally.
-	// No table is created under a name that is evidently a slip, such as a Table of "leasehold.leases" or one in quotes.
+	// [Store.EnsureSchema] and the function [Schema] refuse to create a table under a name that is clearly a mistake,
+	// such as a Table of "leasehold.leases" or one in quotes.
 	Schema string
 	Table  string
 
@@ -27,8 +28,8 @@ type Config struct {
 	// in either field. If any node is listed, a grant or a renewal counts only when all listed nodes show it. See
 	// [Store.Confirm].
 	//
-	// A node inherits nothing from the primary's connection string, so repeat the user, the database and sslmode.
-	// If the primary requires encryption, Open rejects a node that would get Password or PasswordFile without an sslmode.
+	// A node inherits nothing from the primary's connection string, so repeat the user, the database and sslmode. If the
+	// primary requires encryption, Open rejects a node that uses Password or PasswordFile but does not set sslmode.
 	Replicas     []string
 	ReplicaPools []*pgxpool.Pool
 

@@ -31,7 +31,7 @@ func (a *address) adviceOnEncoding() string {
 	if a.usesService() {
 		add("servicefile", filepath.Join(home, ".pg_service.conf"))
 	}
-	if a.authorityFile() == "" { // otherwise the driver has got a copy without a mark
+	if a.authorityFile() == "" { // otherwise the driver gets a copy without a mark
 		add("sslrootcert", filepath.Join(certificates, "root.crt"))
 	}
 	add("sslcert", filepath.Join(certificates, "postgresql.crt"))

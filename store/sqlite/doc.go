@@ -29,11 +29,12 @@
 // the current user can access them. On Windows, they inherit the permissions of the directory. Any program that can
 // write to them can acquire and break leases.
 //
-// Keep the file on a local disk, because SQLite's locks and shared memory do not work across machines. On Linux, macOS and
-// Windows, [Open] rejects a file system that is known to be remote. [Store.Advice] warns about those that may be either,
-// such as 9p and most FUSE file systems.
+// Keep the file on a local disk, because SQLite's locks and shared memory do not work across machines. On Linux, macOS
+// and Windows, [Open] rejects a file system that is known to be remote. [Store.Advice] warns about file systems that may
+// be local or remote, such as 9p and most FUSE file systems.
 //
-// Containers must share all three files, so mount their directory. On Linux, Open rejects a file that is mounted alone.
+// Containers must share all three files, so mount their directory. On Linux, Open rejects a file that is mounted without
+// its directory.
 //
 // Do not copy, move or delete any of the three files while a program has them open. One program could then use the old
 // file and another the new one, and they would not see each other's leases. Windows prevents this. On other systems,

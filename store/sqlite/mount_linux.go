@@ -17,8 +17,8 @@ func readMounts() mountTable {
 	return mounts
 }
 
-// at returns the mount that a path leads to, or the zero Info. The table also lists hidden mounts, and its order says
-// nothing, so at descends from parent to child as the kernel does.
+// at returns the mount that a path leads to, or the zero Info. The table also lists hidden mounts, and is in no useful
+// order, so this method descends from parent to child, as the kernel does.
 func (t mountTable) at(path string) mountinfo.Info {
 	onPath := slices.DeleteFunc(slices.Clone(t), func(m *mountinfo.Info) bool {
 		return !strings.HasPrefix(path+"/", strings.TrimSuffix(m.Mountpoint, "/")+"/")

@@ -26,7 +26,7 @@
 //
 // # Files
 //
-//   - record.go and pause.go define the two stored formats, and redact.go removes passwords from a record.
+//   - record.go and pause.go define the two stored formats, and redact.go removes credentials from a record.
 //   - recorder.go writes records, with pacer.go for outages, prune.go for old records, and support.go for stores that
 //     do not support them.
 //   - history.go reads records, and run.go describes one run. history_slots.go joins the slots of a job, and

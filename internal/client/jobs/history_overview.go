@@ -18,15 +18,15 @@ type Overview struct {
 	More   bool               // a [Limit] was reached, so jobs may be missing
 }
 
-// Limit says when [ReadOverview] settles for a part of the jobs. A field that is zero sets no limit.
+// Limit says when [ReadOverview] stops, and returns only some of the jobs. A field that is zero sets no limit.
 type Limit struct {
 	Jobs    int       // the number of jobs, however many slots they have
 	Listing time.Time // when to stop listing records
 	Lookups time.Time // when to start leaving out the jobs whose state requires a look at their locks
 }
 
-// alwaysListed is the number of rows that are listed even after [Limit].Listing. A slow login would otherwise cut short
-// the smallest table.
+// alwaysListed is the number of rows that are listed even after [Limit].Listing. Otherwise a slow login could truncate
+// the list of even the smallest table.
 const alwaysListed = 2 * smallPage
 
 // ReadOverview returns the jobs whose names start with prefix. Each has the history that [ReadSlots] returns, because a
@@ -76,7 +76,8 @@ func listFrom(
 			return nil, "", err
 		}
 		if !strings.Contains(row.Name, store.Records) {
-			// The store does not support records, or a wrapper escapes their names. The records of one job can still be read.
+			// The store does not support records, or a wrapper escapes their names. The records of a single job can still
+			// be read.
 			break
 		}
 

@@ -25,7 +25,7 @@ func (j Job) NeedsAttention() bool {
 	return failed && !j.Paused()
 }
 
-// OtherFailure returns the run because of which the job needs attention, unless that run is the current one.
+// OtherFailure returns the failed run that makes the job need attention, unless that run is the current one.
 func (j Job) OtherFailure() (Run, bool) {
 	failure, _ := j.History.Failure()
 	return failure, j.NeedsAttention() && failure.Owner != j.Current.Owner

@@ -86,7 +86,8 @@ type Shared struct {
 	// uses it to wait until the outcome of a job is stored. It is set before a caller gets the guard, and may be nil.
 	AfterUnlock func(context.Context)
 
-	// PostponeOutcome keeps the outcome of a job from being recorded until record is called. It is nil unless the lock is a job.
+	// PostponeOutcome keeps the outcome of a job from being recorded until record is called. It is nil unless the lock is
+	// a job.
 	PostponeOutcome func() (record func())
 
 	// CommitsInDoubt counts the commits under this lock that are in flight, or whose outcome is unknown.

@@ -19,7 +19,7 @@ var nameSlips = forms{
 // dotted applies only to a table, because schemas and databases are often named after domains.
 var dotted = forms{{regexp.MustCompile(`\.`), "has a dot"}}
 
-// findSlip describes what is evidently wrong with the configured names of the lock table, such as lease.Leases or [Leases].
+// findSlip describes what is clearly wrong with the configured names of the lock table, such as lease.Leases or [Leases].
 // It returns "" if nothing is.
 //
 // The stores take such names literally. They open such a table, because it may be in use, but they create none, because
@@ -44,7 +44,7 @@ func slipIn(name string, slips forms) string {
 const plainNames = "pass the table's plain name as --table, and a schema other than the default as --schema " +
 	"(in Go, Config.Table and Config.Schema)"
 
-// ReviewTable returns a warning if the names are evidently a slip.
+// ReviewTable returns a warning if the names are clearly a mistake.
 func ReviewTable(schema, table string) Warnings {
 	slip := findSlip(schema, table)
 	if slip == "" {
@@ -76,6 +76,6 @@ func CheckNewTable(schema, table string) error {
 	return nil
 }
 
-// EmptyDatabase is like the result of [WhyNoNewTable], for a connection string that has a place for the name of the
-// database, but no name in it. The server then uses the user's default database.
+// EmptyDatabase is like the result of [WhyNoNewTable], for a connection string in which the name of the database is
+// empty, as in "database=". The server then uses the user's default database.
 const EmptyDatabase = "the database name in the connection string is empty, as if a variable were not set: name the database"

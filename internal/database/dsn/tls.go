@@ -9,7 +9,7 @@ import (
 type tlsKeys struct {
 	modes   []string // these say whether to encrypt
 	off     []string // the values of a mode that protect less than no mode does
-	details []string // these say how to verify the server, or how to prove the client
+	details []string // these say how to verify the server, or how to authenticate the client
 }
 
 // NamesTLSMode reports whether the parameters say whether to encrypt. An empty value says nothing.

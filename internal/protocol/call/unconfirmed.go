@@ -7,8 +7,8 @@ import (
 )
 
 // A client finds the replicas of its store through the Unwrap method of each wrapper. If a wrapper lacks that method, the
-// client cannot know that there are replicas, but the store knows. So the client says in the context of each Acquire that
-// it will check none, and a store that has replicas refuses.
+// client cannot know that there are replicas, but the store knows. So a client that has found no replicas says so in the
+// context of each Acquire, and a store that has replicas then refuses the call.
 //
 // The store cannot check the replicas for the client, because the client also needs them for every renewal.
 

@@ -13,23 +13,24 @@ import (
 // enclosingVar passes an [enclosing] from a run to the calls of leasehold in its command.
 const enclosingVar = "LEASEHOLD_ENCLOSING"
 
-// enclosing is what $LEASEHOLD_STORE alone does not say about the runs around a call. It contains no password.
+// enclosing holds what a nested call must know about the runs around it, in addition to $LEASEHOLD_STORE. It contains no
+// password.
 type enclosing struct {
 	// Store is the value that the innermost run has given $LEASEHOLD_STORE.
 	Store string
 
-	// Replaced is the place of the store that was exported to the runs, if Store is another one.
+	// Replaced identifies the store that $LEASEHOLD_STORE named before a run replaced it with its --store; see [placeOf].
 	Replaced string `json:",omitempty"`
 
 	// Schema and Table are those of the innermost run. Each is empty if it is the default.
 	Schema string `json:",omitempty"`
 	Table  string `json:",omitempty"`
 
-	// Replicas has the replicas of all runs, by the place of their store.
+	// Replicas holds the replicas of all enclosing runs, keyed by the result of [placeOf] for their store.
 	Replicas map[string][]string `json:",omitempty"`
 }
 
-// enclosing returns the zero value if no run has started this process.
+// enclosing reads enclosingVar. It returns the zero value if no run has started this process.
 func (s *Settings) enclosing() (e enclosing) {
 	text, _ := s.env.Lookup(enclosingVar)
 	_ = json.Unmarshal([]byte(text), &e)
@@ -60,7 +61,7 @@ func (s *Settings) forNested() string {
 		e.Replicas[place] = append(e.Replicas[place], safe)
 	}
 
-	text, _ := json.Marshal(e) // strings cannot fail
+	text, _ := json.Marshal(e) // encoding strings cannot fail
 	return string(text)
 }
 
@@ -89,7 +90,7 @@ func placeOf(target string) string {
 	}
 }
 
-// unlessDefault returns --schema and --table, and "" for each that only spells out the default.
+// unlessDefault returns the values of --schema and --table. It returns "" for a value that only spells out the default.
 func (s *Settings) unlessDefault() (schema, table string) {
 	defaults := s.Server().Dialect
 	if s.schema != cmp.Or(defaults.DefaultSchema, s.url.Database()) {
