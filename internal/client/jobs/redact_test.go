@@ -24,6 +24,7 @@ func TestTextEndsAtTheFirstCredential(t *testing.T) {
 		`parse "https://shop:Tulip/Maple@api": invalid port ":Tulip"`:       `parse "https://xxxxx`,
 		`dial app:s3cret@tcp(db:3306)/orders`:                               `dial app:xxxxx`,
 		`dial app:12 s3"cret@unix(/run/db)/orders`:                          `dial app:xxxxx`,
+		`app:12/s3cret@account/orders`:                                      `app:xxxxx`,
 		`app:/s3cret@/orders`:                                               `app:xxxxx`,
 		`app:7/Kq2x@db.internal:5432`:                                       `app:xxxxx`,
 		`scp app:s3cret@backup failed`:                                      `scp app:xxxxx`,
@@ -72,7 +73,7 @@ func TestTextWithoutACredentialStaysWhole(t *testing.T) {
 	for _, text := range []string{
 		`row 7 has no price`,
 		`wrong password for user "shop"`,
-		`duplicate key=42`,
+		`duplicate key (id)=(42)`,
 		`the file of 12:30 was not sent to ada@example.com`,
 		`at 2027-01-05T12:30:45Z, ada@example.com has left`,
 		`dial tcp db.internal:5432: connection refused, so tell ops@example.com`,
