@@ -65,11 +65,11 @@ var evidentPassword = regexp.MustCompile(strings.Join([]string{
 	// In the URL of a database, the password may also have an unescaped / or ?.
 	`(?:postgres|postgresql|mysql|mariadb|sqlserver)://[^\s:/]*:[^\s\d]\S*@`,
 
-	`\w:\S+@(?:tcp[46]?|unix)\(`,                  // app:…@tcp(db)/orders
-	`\w:[^\s/]+@/\w`,                              // app:…@/orders
-	`(?:\w=.*\spassword|PASSWORD)=\S`,             // host=db password=… or PGPASSWORD=…
-	`(?i:^(?:password|pwd)=.*[;\s]\w+=)`,          // password=… host=db
-	`(?i:[;?&]\s*(?:password|pwd)\s*=\s*[^\s;&])`, // Server=db; Pwd = …
+	`\w:\S+@[\w-]*\(`, // app:…@tcp(db)/orders
+	`\w:[^\s/]+@/\w`,  // app:…@/orders
+	`(?:(?i:\w=.*\spassword\s*=\s*)|PASSWORD=|MYSQL_PWD=)\S`, // host=db password=… or PGPASSWORD=…
+	`(?i:^(?:password=|pwd=[^/]).*[;\s]\w+=)`,                // password=… host=db
+	`(?i:[;?&]\s*(?:password|pwd)\s*=\s*[^\s;&])`,            // Server=db; Pwd = …
 }, "|"))
 
 // hasPassword reports whether a text must not be stored.

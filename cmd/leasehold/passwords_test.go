@@ -52,13 +52,14 @@ func TestWhatCountsAsAPassword(t *testing.T) {
 		"postgres://app:S3cret@db/orders", "migrate/postgres://app:S3/cret@db/orders", "redis://:S3cret@cache",
 		"amqp://app:1234@queue", "https://app:9S3cret@example.com", "app:S3cret@tcp(db)/orders", "app:S3cret@/orders",
 		"host=db password=S3cret", "password=S3cret host=db", "Server=db; Pwd = S3cret", "PGPASSWORD=S3cret",
-		"jdbc:oracle:thin:@db?password=S3cret", "sqlserver://db?systemtoken=S3cret",
+		"jdbc:oracle:thin:@db?password=S3cret", "sqlserver://db?systemtoken=S3cret", "MYSQL_PWD=S3cret",
+		"app:S3cret@(db)/orders", "app:S3cret@cloudsql(p:r:i)/orders", "host=db Password = S3cret",
 	} {
 		assert.True(t, hasPassword(text), text)
 	}
 	for _, text := range []string{
 		"postgres://app@db:5432/orders", "copy postgres://db:5432/orders?user=a@b", "mail:ada@example.com", "password reset",
-		"reset-password=42", "pwd=/home/ada", "token=7", "https://example.com:8443/npm/@shop", "git@example.com:shop/app.git",
+		"reset-password=42", "pwd=/home/ada user=ada", "token=7", "https://example.com:8443/npm/@shop", "git@example.com:shop/app.git",
 		"docker://app:v1@sha256:0a1b", `{"ci":"http://ci:8080","by":"ada@example.com"}`, "Server=db;Database=orders",
 	} {
 		assert.False(t, hasPassword(text), text)

@@ -2,7 +2,9 @@ package address
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"path/filepath"
 
@@ -19,15 +21,26 @@ type enclosing struct {
 	// Store is the value that the innermost run has given $LEASEHOLD_STORE.
 	Store string
 
-	// Replaced identifies the store that $LEASEHOLD_STORE named before a run replaced it with its --store; see [placeOf].
+	// Replaced is the [fingerprint] of the store that was exported to the runs, if Store is another one.
 	Replaced string `json:",omitempty"`
 
-	// Schema and Table are those of the innermost run. Each is empty if it is the default.
-	Schema string `json:",omitempty"`
-	Table  string `json:",omitempty"`
+	// Schema and Table are the flags of the innermost run.
+	Schema, Table tableFlag
 
-	// Replicas holds the replicas of all enclosing runs, keyed by the result of [placeOf] for their store.
-	Replicas map[string][]string `json:",omitempty"`
+	// Replicas has the replicas of all runs, by the place of their store.
+	Replicas map[string][]replica `json:",omitempty"`
+}
+
+// tableFlag is the --schema or the --table of a run.
+type tableFlag struct {
+	Value      string `json:",omitempty"`
+	NotDefault bool   `json:",omitempty"`
+}
+
+// replica is a --replica of a run.
+type replica struct {
+	Address     string // without its password
+	HadPassword bool   `json:",omitempty"`
 }
 
 // enclosing reads enclosingVar. It returns the zero value if no run has started this process.
@@ -41,24 +54,29 @@ func (s *Settings) enclosing() (e enclosing) {
 func (s *Settings) forNested() string {
 	outer := s.enclosing()
 	place := placeOf(s.name)
-	e := enclosing{Store: s.name, Replicas: map[string][]string{}}
-	e.Schema, e.Table = s.unlessDefault()
+	defaults := s.Server().Dialect
+	e := enclosing{
+		Store:    s.name,
+		Schema:   newTableFlag(s.schema, cmp.Or(defaults.DefaultSchema, s.url.Database())),
+		Table:    newTableFlag(s.table, defaults.DefaultTable),
+		Replicas: map[string][]replica{},
+	}
 
 	if exported, _ := s.env.Lookup(StoreVar); dsn.Trim(exported) != "" {
-		meant := placeOf(exported)
+		meant := fingerprint(exported)
 		if exported == outer.Store {
 			meant = cmp.Or(outer.Replaced, meant)
 		}
-		if meant != place {
+		if meant != fingerprint(s.name) {
 			e.Replaced = meant
 		}
 	}
 
 	maps.Copy(e.Replicas, outer.Replicas)
 	delete(e.Replicas, place)
-	for _, replica := range s.replicas {
-		safe, _ := withoutPassword(replica) // Open has parsed it
-		e.Replicas[place] = append(e.Replicas[place], safe)
+	for _, address := range s.replicas {
+		safe, _ := withoutPassword(address) // Open has parsed it
+		e.Replicas[place] = append(e.Replicas[place], replica{Address: safe, HadPassword: HasPassword(address)})
 	}
 
 	text, _ := json.Marshal(e) // encoding strings cannot fail
@@ -90,16 +108,32 @@ func placeOf(target string) string {
 	}
 }
 
-// unlessDefault returns the values of --schema and --table. It returns "" for a value that only spells out the default.
-func (s *Settings) unlessDefault() (schema, table string) {
-	defaults := s.Server().Dialect
-	if s.schema != cmp.Or(defaults.DefaultSchema, s.url.Database()) {
-		schema = s.schema
+// fingerprint is like [placeOf], for a connection string that no store has accepted. A mistake in such a string can make
+// its password a part of the place.
+func fingerprint(target string) string {
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(placeOf(target))))
+}
+
+func newTableFlag(value, byDefault string) tableFlag {
+	return tableFlag{Value: value, NotDefault: value != "" && value != byDefault}
+}
+
+// isRepeatedBy reports whether a nested call's flag only repeats this one.
+func (f tableFlag) isRepeatedBy(value string) bool { return value != "" && value == f.Value }
+
+// inheritedReplicas returns the replicas of the enclosing run on the same store. Without them, a failover could lose the
+// locks of a nested call.
+func (s *Settings) inheritedReplicas() (addresses []string, _ error) {
+	for _, r := range s.enclosing().Replicas[s.url.Place()] {
+		switch {
+		case !r.HadPassword:
+			addresses = append(addresses, r.Address)
+		case s.mode != ReadOnly: // the store's password must not be sent in its place
+			return nil, errorf("a replica of the enclosing run has a password of its own, which this call does not inherit: " +
+				"repeat --replica for each node")
+		}
 	}
-	if s.table != defaults.DefaultTable {
-		table = s.table
-	}
-	return schema, table
+	return addresses, nil
 }
 
 // checkNested refuses a call that inherits its store from a run, if it could mean two different lock tables. The call does
@@ -114,17 +148,18 @@ func (s *Settings) checkNested() error {
 
 	if outer.Replaced != "" && !s.AboutEnclosingLock {
 		return errorf(`an enclosing run has replaced $%[1]s with its --store, so this call must name its store: `+
-			`pass --store "$%[1]s" for the store of that run, or --store with the other one`, StoreVar)
+			`for the store of that run, pass --store "$%[1]s", and repeat any --schema and --table; `+
+			`for the other one, pass its --store, and its --password-file if it has one`, StoreVar)
 	}
 
 	namesSchema := s.flags.Changed("schema")
 	namesTable := s.flags.Changed("table")
-	lacksSchema := outer.Schema != "" && !namesSchema
-	lacksTable := outer.Table != "" && !namesTable
+	lacksSchema := outer.Schema.NotDefault && !namesSchema
+	lacksTable := outer.Table.NotDefault && !namesTable
 
 	// A flag that only repeats that of the run does not say that the call means another table.
-	choosesSchema := namesSchema && (outer.Schema == "" || s.schema != outer.Schema)
-	choosesTable := namesTable && (outer.Table == "" || s.table != outer.Table)
+	choosesSchema := namesSchema && !outer.Schema.isRepeatedBy(s.schema)
+	choosesTable := namesTable && !outer.Table.isRepeatedBy(s.table)
 	if (lacksSchema || lacksTable) && !choosesSchema && !choosesTable {
 		return errorf(`the enclosing run has --schema or --table, which this call does not inherit: ` +
 			`repeat them, or pass --table "" for the default table`)

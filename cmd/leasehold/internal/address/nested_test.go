@@ -69,6 +69,7 @@ func TestNestedCallDoesNotChangeItsStore(t *testing.T) {
 		{"sqlserver://app@db", "sqlserver://app@db?database=app", false},
 		{"sqlite://orders", "postgres://app@db/orders", false},
 		{"host=db password=S3cret", "postgres://app@db/orders", false},
+		{"Server=db;Database=orders,Uid=app,Pwd=S3cret", "postgres://app@db/orders", false},
 		{"postgres://app:1/S3cret@db/orders", "postgres://app@db/orders", false},
 	} {
 		call := "--store " + test.flag
@@ -100,6 +101,7 @@ func TestNestedCallDoesNotChangeItsTable(t *testing.T) {
 		"mysql://app@db/orders":          "--schema orders --table leasehold_leases",
 		"sqlserver://db?database=orders": "--schema lease --table Leases",
 	} {
+		defaultSchema, defaultTable, _ := strings.Cut(defaults, " --table ")
 		for _, test := range []struct {
 			outer, inner string
 			refused      bool
@@ -108,6 +110,8 @@ func TestNestedCallDoesNotChangeItsTable(t *testing.T) {
 			{"--schema s", "", true},
 			{"--schema s --table t", "--table t", true},
 			{"--schema s --table t", "--schema s", true},
+			{"--schema s --table " + defaultTable, "--table " + defaultTable, true},
+			{defaultSchema + " --table t", defaultSchema, true},
 
 			{"", "", false},
 			{defaults, "", false},
@@ -134,7 +138,7 @@ func TestNestedCallKeepsTheReplicas(t *testing.T) {
 	clearLibpq(t)
 	const (
 		target   = "postgres://app:S3cret@db/orders"
-		outer    = "--replica postgres://a --replica postgres://reader:S3cret@b"
+		outer    = "--replica postgres://a --replica postgres://reader@b"
 		other    = "--store postgres://app@db/billing"
 		sameHere = "--store postgres://admin@db:5432/orders"
 	)
@@ -152,4 +156,20 @@ func TestNestedCallKeepsTheReplicas(t *testing.T) {
 		require.NoError(t, err, name)
 		assert.Equal(t, test.want, s.Config().Replicas, name)
 	}
+}
+
+func TestNestedCallSendsNoOtherPasswordToAReplica(t *testing.T) {
+	clearLibpq(t)
+	const target, outer = "postgres://app@db/orders", "--replica postgres://reader:S3cret@b"
+
+	s, err := nest(t, target, outer, "")
+	require.ErrorContains(t, err, "repeat --replica")
+
+	st, err := s.Open(t.Context(), ReadOnly)
+	require.NoError(t, err, "a call that only reads needs no replicas")
+	require.NoError(t, st.Close())
+	assert.Empty(t, s.Config().Replicas)
+
+	_, err = nest(t, target, outer, outer)
+	require.NoError(t, err)
 }
