@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -28,6 +29,41 @@ func TestPauseOfOneSlotNamesTheOthers(t *testing.T) {
 
 	_, _, errs = inProcess(t, f.env, "pause", "job (old)", "--for", "2h")
 	assert.Empty(t, errs)
+}
+
+func TestPauseFailsIfAnEarlierSlotIsFreeAgain(t *testing.T) {
+	t.Parallel()
+	f := fleetOnFile(t)
+	f.tool("run", "job", "--slots", "2", "--history", "1h", "--", "true")
+	f.tool("acquire", "job (2)", "--for", "2s")
+
+	code, out, errs := inProcess(t, f.env, "pause", "job", "--for", "1ms")
+	assert.Equal(t, codeUsage, code)
+	assert.Contains(t, errs, "the job is not paused")
+	assert.NotContains(t, out, `"job (2)" is paused`)
+}
+
+func TestPauseNoticesSlotsThatTheJobGetsDuringItsWait(t *testing.T) {
+	t.Parallel()
+	f := fleetOnFile(t)
+	f.tool("run", "job", "--history", "1h", "--", "true")
+	handle := strings.TrimSpace(f.tool("acquire", "job", "--for", "1h"))
+
+	var pausing sync.WaitGroup
+	pausing.Go(func() {
+		code, out, errs := inProcess(t, f.env, "pause", "job", "--for", "1h")
+		assert.Equal(t, codeUsage, code)
+		assert.Contains(t, out, `slot "job" is paused`)
+		assert.Contains(t, errs, `further slots, such as "job (2)"`)
+	})
+	defer pausing.Wait()
+	defer f.tool("release", handle)
+
+	require.Eventually(t, func() bool {
+		_, out, _ := inProcess(t, f.env, "show", "job")
+		return strings.Contains(out, "Next")
+	}, time.Minute, 10*time.Millisecond)
+	f.tool("run", "job", "--slots", "2", "--history", "1h", "--", "true")
 }
 
 func TestPauseOfAnUnknownJob(t *testing.T) {
