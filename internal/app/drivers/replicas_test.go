@@ -1,6 +1,8 @@
 package drivers
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -82,5 +84,22 @@ func TestReplicaDoesNotGetThePasswordWithLessProtection(t *testing.T) {
 		for _, replica := range test.fine {
 			assert.NoError(t, open(test.encrypted, replica, shared), replica)
 		}
+	}
+}
+
+func TestReplicaDoesNotGetThePasswordOfAPrimaryThatAServiceProtects(t *testing.T) {
+	services := filepath.Join(t.TempDir(), "services")
+	require.NoError(t, os.WriteFile(services, []byte("[prod]\nsslmode=require\n"), 0o600))
+	t.Setenv("PGSERVICEFILE", services)
+	t.Setenv("PGSSLMODE", "")
+	const primary = "postgres://app:S3cret@a/d?service=prod"
+
+	_, err := Open(primary, Config{Replicas: []string{"postgres://b?connect_timeout=3"}})
+	require.ErrorContains(t, err, "names no TLS mode")
+
+	for _, replica := range []string{"postgres://b", "postgres://b?sslmode=disable", "postgres://reader:own@b?connect_timeout=3"} {
+		st, err := Open(primary, Config{Replicas: []string{replica}})
+		require.NoError(t, err, replica)
+		require.NoError(t, st.Close())
 	}
 }
