@@ -20,7 +20,8 @@ import (
 type Config struct {
 	// Schema and Table name the lock table, and default to "lease" and "Leases". Both names are taken literally.
 	// [Store.EnsureSchema] and the function [Schema] refuse to create a table under a name that is clearly a mistake,
-	// such as a Table of "lease.Leases" or "[Leases]".
+	// such as a Table of "lease.Leases" or "[Leases]". Each can have up to 128 UTF-16 code units, and Table must not
+	// begin with #.
 	Schema string
 	Table  string
 

@@ -18,7 +18,7 @@ type Config struct {
 	// Schema is the database that holds the lock table, and defaults to the database in the connection string. Table
 	// defaults to "leasehold_leases", and a second table has its name with the suffix "_tokens". Both names are taken
 	// literally. [Store.EnsureSchema] and the function [Schema] refuse to create a table under a name that is clearly a
-	// mistake, such as a Table of "orders.locks" or one in backticks.
+	// mistake, such as a Table of "orders.locks" or one in backticks. Schema can have up to 64 characters, and Table up to 57.
 	Schema string
 	Table  string
 

@@ -19,7 +19,7 @@ import (
 type Config struct {
 	// Schema and Table name the lock table, and default to "leasehold" and "leases". Both names are taken literally.
 	// [Store.EnsureSchema] and the function [Schema] refuse to create a table under a name that is clearly a mistake,
-	// such as a Table of "leasehold.leases" or one in quotes.
+	// such as a Table of "leasehold.leases" or one in quotes. Schema can have up to 63 bytes, and Table up to 57.
 	Schema string
 	Table  string
 

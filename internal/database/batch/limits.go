@@ -16,7 +16,8 @@ const (
 	// and for a fast server to respond.
 	Briefly = 50 * time.Millisecond
 
-	// loginPause is how long a queue waits after a statement that could not connect.
+	// loginPause is how long a queue waits after a statement that could not connect. The queue gives that error to all its
+	// waiting calls, so that a backlog does not cause one login each.
 	loginPause = 2 * Briefly
 )
 
