@@ -55,8 +55,8 @@ func TestOverviewJoinsSlots(t *testing.T) {
 		"a failure in another slot":   {[]Run{inSlot(1, 2, Succeeded, 0), inSlot(2, 2, Failed, 0)}, "sync failed!"},
 		"no run in the first slot":    {[]Run{inSlot(3, 3, Lost, 0)}, "sync lost!"},
 		"a crash":                     {[]Run{inSlot(1, 2, Succeeded, 0), inSlot(2, 2, Running, 0)}, "sync unfinished!"},
-		"a failure that ends last":    {[]Run{inSlot(1, 2, Failed, time.Hour), inSlot(2, 2, Succeeded, 0)}, "sync succeeded!"},
-		"a success that ends last":    {[]Run{inSlot(1, 2, Succeeded, time.Hour), inSlot(2, 2, Failed, 0)}, "sync failed"},
+		"a failure that ends last":    {[]Run{inSlot(1, 2, Failed, time.Hour), inSlot(2, 2, Succeeded, 0)}, "sync failed!"},
+		"a success that ends last":    {[]Run{inSlot(1, 2, Succeeded, time.Hour), inSlot(2, 2, Failed, 0)}, "sync succeeded"},
 		"a holder that was frozen":    {[]Run{inSlot(1, 2, Lost, time.Hour), inSlot(1, 2, Succeeded, 0)}, "sync succeeded"},
 		"a record without its number": {[]Run{{Name: "sync (2)", Slots: 2, Outcome: Failed}}, "sync failed!"},
 		"a name that looks like a slot": {
@@ -72,6 +72,21 @@ func TestOverviewJoinsSlots(t *testing.T) {
 	}
 }
 
+func TestCrashIsNotHiddenByASuccessThatCameBeforeIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		crashed := inSlot(1, 2, Running, 0)
+		st := storeWith(t, crashed, inSlot(2, 2, Succeeded, 0))
+		history, err := Read(t.Context(), st, crashed.Name)
+		require.NoError(t, err)
+
+		time.Sleep(time.Second) // the run's last renewal comes after the success
+		_, err = st.Acquire(t.Context(), store.Claim{Name: crashed.Name, Owner: history[0].Owner, TTL: crashed.TTL})
+		require.NoError(t, err)
+		time.Sleep(crashed.TTL)
+		assert.Equal(t, "sync unfinished!", describe(t, st, "", Limit{}))
+	})
+}
+
 func TestFailureOutlastsTheRunsThatBeganAfterIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		runs := []Run{inSlot(1, 3, Failed, 2*time.Hour), inSlot(2, 3, Succeeded, time.Hour)}
@@ -79,7 +94,7 @@ func TestFailureOutlastsTheRunsThatBeganAfterIt(t *testing.T) {
 			runs = append(runs, inSlot(3, 3, Succeeded, 0))
 		}
 		st := storeWith(t, runs...)
-		assert.Equal(t, "sync succeeded!", describe(t, st, "", Limit{}))
+		assert.Equal(t, "sync failed!", describe(t, st, "", Limit{}))
 
 		history, err := ReadSlots(t.Context(), st, "sync")
 		require.NoError(t, err)

@@ -130,9 +130,19 @@ func joinSlots(name string, slots map[string]History) Job {
 
 	current, paused := pauseOfAll(name, h, slots)
 	if !paused {
-		current, _ = h.Last()
+		current = h.latest()
 	}
 	return Job{Name: name, History: h, Current: current}
+}
+
+// latest returns the newest run if that is still running. Otherwise it returns the run that ended last, which also decides
+// whether the job needs attention.
+func (h History) latest() Run {
+	if newest, _ := h.Last(); newest.Outcome == Running {
+		return newest
+	}
+	ended, _ := h.endedLast(hasEnded)
+	return ended
 }
 
 // pauseOfAll reports whether every slot that the job's history knows of is paused. It returns the pause that ends first.
