@@ -51,10 +51,12 @@ func TestLocksAreCountedUpToTheLimit(t *testing.T) {
 }
 
 func TestUrgentLocksComeFirstInASmallTableToo(t *testing.T) {
-	s := scene{leases: []store.Lease{lease("a", "web1", "", 60, 0), lease("b", "web1", "", 60, 12), lease("c", "web1", "", 60, 11)}}
-	response := get(dashboard.Handler(s, dashboard.Config{}), "/")
-	assert.Equal(t, []string{"c", "b", "a"}, rowNames(response.Body.String()))
-	assert.NotRegexp(t, `Search to find|broken|Read \S+ ago`, words(response))
+	synctest.Test(t, func(t *testing.T) {
+		s := scene{leases: []store.Lease{lease("a", "web1", "", 60, 0), lease("b", "web1", "", 60, 12), lease("c", "web1", "", 60, 11)}}
+		response := get(dashboard.Handler(s, dashboard.Config{}), "/")
+		assert.Equal(t, []string{"c", "b", "a"}, rowNames(response.Body.String()))
+		assert.NotRegexp(t, `Search to find|broken|Read \S+ ago`, words(response))
+	})
 }
 
 func TestFinishedLockWithoutAHistoryIsDone(t *testing.T) {

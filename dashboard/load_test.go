@@ -1,11 +1,8 @@
 package dashboard_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -127,30 +124,28 @@ func TestOldReadingSaysItsAgeAndKeepsItsBars(t *testing.T) {
 		s := scene{leases: []store.Lease{lease("healthy", "web1", "", 60, 20), lease("overdue", "web1", "", 60, 2), short}}
 		h := dashboard.Handler(&distant{Inspector: s, latency: 2 * time.Second}, dashboard.Config{})
 		get(h, "/")
-		time.Sleep(30 * time.Second)
+		time.Sleep(20 * time.Second)
 
 		response := get(h, "/")
-		assert.Contains(t, words(response), "3 held 0 waited for 1 expiring Read 34s ago")
-		assert.Regexp(t, `(?s)data-age="34000".*"overdue".* value="0" .*"healthy".* value="17000" .*"short".* max="3000" value="1200" `,
+		assert.Contains(t, words(response), "3 held 0 waited for 1 expiring Read 24s ago")
+		assert.Regexp(t, `(?s)data-age="24000".*"overdue".* value="0" .*"healthy".* value="17000" .*"short".* max="3000" value="1200" `,
 			response.Body.String())
 	})
 }
 
-func TestOutageTakesATenthOfTheTime(t *testing.T) {
+func TestStoreThatIsDownGetsOneRequestAtATimeWithRests(t *testing.T) {
 	for name, outage := range outages {
 		t.Run(name, func(t *testing.T) {
-			for _, latency := range []time.Duration{time.Millisecond, 400 * time.Millisecond} {
-				withDistant(t, 1, latency, func(t *testing.T, st *distant, h http.Handler) {
-					st.set(latency, outage)
-					began := time.Now()
-					var viewers sync.WaitGroup
-					for _, target := range []string{"/", "/?prefix=a"} {
-						viewers.Go(func() { assert.Contains(t, words(poll(h, target, 10*time.Minute)), "The store cannot be read") })
-					}
-					viewers.Wait()
-					assert.LessOrEqual(t, st.share(began), 0.1, latency)
-				})
-			}
+			withDistant(t, 1, time.Millisecond, func(t *testing.T, st *distant, h http.Handler) {
+				st.set(time.Millisecond, outage)
+				began := time.Now()
+				var viewers sync.WaitGroup
+				for _, target := range []string{"/", "/?prefix=a"} {
+					viewers.Go(func() { assert.Contains(t, words(poll(h, target, 10*time.Minute)), "The store cannot be read") })
+				}
+				viewers.Wait()
+				assert.LessOrEqual(t, st.share(began), 0.72, "5 s for each attempt, and 2 s between them")
+			})
 		})
 	}
 }
@@ -182,26 +177,22 @@ func requireLiveBy(t *testing.T, h http.Handler, deadline time.Time) {
 	}
 }
 
-func TestOneStallDoesNotFreezeThePage(t *testing.T) {
+func TestSingleStallsDoNotFreezeThePage(t *testing.T) {
 	withDistant(t, 1, 0, func(t *testing.T, st *distant, h http.Handler) {
-		poll(h, "/", time.Second)
-		st.set(4*time.Second, nil)
-		time.AfterFunc(time.Second, func() { st.set(0, nil) })
-		assert.Contains(t, words(get(h, "/")), "Read 4s ago")
-		requireLiveBy(t, h, time.Now().Add(10*time.Second))
-
-		st.set(2*time.Second, nil)
-		began := time.Now()
-		poll(h, "/", 30*time.Minute)
-		assert.LessOrEqual(t, st.share(began), 0.1, "further stalls count")
+		for range 3 {
+			st.set(4*time.Second, nil)
+			time.AfterFunc(time.Second, func() { st.set(0, nil) })
+			assert.Contains(t, words(get(h, "/")), "Read 4s ago")
+			requireLiveBy(t, h, time.Now().Add(10*time.Second))
+			time.Sleep(time.Second)
+		}
 	})
 }
 
-func TestSlowStoreRecoversToo(t *testing.T) {
-	withDistant(t, 1, 800*time.Millisecond, func(t *testing.T, st *distant, h http.Handler) {
-		get(h, "/")
-		st.set(800*time.Millisecond, hang)
-		timeUntil(t, h, "/", "no response within 1.6s")
+func TestPageRecoversIfTheStoreReturnsSlower(t *testing.T) {
+	withDistant(t, 1, 0, func(t *testing.T, st *distant, h http.Handler) {
+		st.set(0, hang)
+		assert.Contains(t, words(poll(h, "/", 20*time.Second)), "no response within 5s")
 		st.set(800*time.Millisecond, nil)
 		assert.Less(t, timeUntil(t, h, "/", "1 held"), 10*time.Second)
 	})
@@ -209,24 +200,10 @@ func TestSlowStoreRecoversToo(t *testing.T) {
 
 func TestLargeTableRecoversWithAWholeReading(t *testing.T) {
 	withDistant(t, 1000, 100*time.Millisecond, func(t *testing.T, st *distant, h http.Handler) {
-		st.set(0, hang)
-		timeUntil(t, h, "/", "no response within 500ms")
+		st.set(100*time.Millisecond, outages["blocked records"])
+		assert.Contains(t, words(poll(h, "/", 20*time.Second)), "no response within 5s")
 		st.set(100*time.Millisecond, nil)
 		assert.Less(t, timeUntil(t, h, "/", "Freeze 1000 held"), 10*time.Second)
-	})
-}
-
-func TestStoreThatHasBecomeSlowIsReadAgain(t *testing.T) {
-	withDistant(t, 1, 0, func(t *testing.T, st *distant, h http.Handler) {
-		st.set(0, hang)
-		get(h, "/")
-		st.set(100*time.Millisecond, func(ctx context.Context, prefix string) error {
-			if strings.HasPrefix(prefix, store.Records) {
-				return sleep(ctx, time.Second)
-			}
-			return nil
-		})
-		assert.Less(t, timeUntil(t, h, "/", "1 held"), 6*time.Minute)
 	})
 }
 
@@ -240,26 +217,6 @@ func TestOldRowsDoNotHideAnOutage(t *testing.T) {
 		st.set(200*time.Millisecond, nil)
 		timeUntil(t, h, "/", "1 held")
 		assert.Contains(t, words(get(h, "/?prefix=a")), "No name starts with", "the old error is not shown again")
-	})
-}
-
-func TestFailuresAfterMuchWorkTakeATenthOfTheTime(t *testing.T) {
-	withDistant(t, 1000, 100*time.Millisecond, func(t *testing.T, st *distant, h http.Handler) {
-		st.set(100*time.Millisecond, outages["blocked records"])
-		began := time.Now()
-		poll(h, "/", 20*time.Minute)
-		assert.LessOrEqual(t, st.share(began), 0.1)
-	})
-}
-
-func TestRefusalLeavesThePatienceAsItIs(t *testing.T) {
-	withDistant(t, 1, 0, func(t *testing.T, st *distant, h http.Handler) {
-		st.set(0, func(ctx context.Context, _ string) error {
-			return errors.Join(sleep(ctx, 400*time.Millisecond), errors.New("refused"))
-		})
-		get(h, "/")
-		st.set(time.Second, nil)
-		assert.Less(t, timeUntil(t, h, "/", "1 held"), 10*time.Second)
 	})
 }
 
@@ -291,15 +248,15 @@ func TestRequestWaitsBrieflyForANewReading(t *testing.T) {
 	})
 }
 
-func TestLookupsKeepAnImpatientReadingAlive(t *testing.T) {
+func TestManyQuickLookupsAreNoStall(t *testing.T) {
 	withJobs(t, func(t *testing.T, inner *memory.Store, locks *mutex.Client) {
 		for i := range 5 {
 			require.NoError(t, locks.Pause(t.Context(), fmt.Sprint(i), time.Hour, ""))
 		}
-		st := &distant{Inspector: inner, fault: hang}
+		st := &distant{Inspector: inner, latency: 300 * time.Millisecond}
 		h := dashboard.Handler(st, dashboard.Config{})
-		get(h, "/")
-		st.set(300*time.Millisecond, nil)
-		assert.Less(t, timeUntil(t, h, "/", "5 paused"), 10*time.Second)
+		began := time.Now()
+		assert.Contains(t, words(poll(h, "/", 22*time.Second)), "5 paused")
+		assert.LessOrEqual(t, st.share(began), 0.1)
 	})
 }
