@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"context"
 	"database/sql"
 	"testing"
 	"time"
@@ -61,7 +62,10 @@ func TestFenceRefusesOnlyASnapshotThatIsOlderThanTheGrant(t *testing.T) {
 						require.ErrorIs(t, err, mutex.ErrInvalid)
 						require.ErrorContains(t, err, "before the lock was")
 					}
-					require.NoError(t, early.Rollback())
+					require.NoError(t, s.locks.DoTx(g.Context(), s.db, g.Name(), func(ctx context.Context, _ *sql.Tx) error {
+						require.ErrorIs(t, g.Fence(ctx, early), mutex.ErrInvalid, "what DoTx knows applies only to its own transaction")
+						return early.Rollback()
+					}, mutex.WithJoin()))
 
 					for _, tx := range []*sql.Tx{earlyReadCommitted, earlyWithoutRead, late} {
 						require.NoError(t, g.Fence(t.Context(), tx))

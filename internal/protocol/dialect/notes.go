@@ -12,6 +12,10 @@ type Notes struct {
 	// if it stays idle for longer than that.
 	IdleLimit time.Duration
 
+	// BeganAfterGrant is set by DoTx, which begins its transaction under the lock. The snapshot of that transaction cannot
+	// be older than the grant.
+	BeganAfterGrant bool
+
 	// DriverChecked is set by Admit if it has checked the connection's driver, so that the fence need not.
 	DriverChecked bool
 }
