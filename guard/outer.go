@@ -58,13 +58,21 @@ func (g *Guard) directCancelers() (guards []*Guard) {
 }
 
 // isOutlivedBy reports whether the grant has been unlocked, but ctx is still live. That proves that the work under ctx
-// does not depend on the grant. For example, ctx may belong to a later name of a LockAll, or [cancelerOf] may have
+// does not depend on the grant. For example, the grant may be a later name of a LockAll, or [cancelerOf] may have
 // misjudged a custom context.
-//
-// The order of the checks matters. Unlock cancels the derived contexts while it holds the mutex that context.Cause takes.
-// So once Cause has reported the cancellation, ctx reports it too, unless it is independent.
 func (c *Control) isOutlivedBy(ctx context.Context) bool {
-	return c.State().Unlocked && context.Cause(c.ctx) != nil && ctx.Err() == nil
+	// Unlock cancels the derived contexts while it holds the mutex that context.Cause takes. So once Cause has reported the
+	// cancellation, those contexts report it too.
+	if !c.State().Unlocked || context.Cause(c.ctx) == nil {
+		return false
+	}
+
+	// A [joinedContext] passes its caller's cancellation on with a delay, unless its Err is called. Begin with the outermost
+	// guard, because one join may be the caller of another.
+	for _, g := range slices.Backward(slices.Collect(Carried(ctx))) {
+		_ = g.Context().Err()
+	}
+	return ctx.Err() == nil
 }
 
 // cancelerOf returns the innermost guard that ctx carries, if ctx is canceled when that guard's context is. It returns nil

@@ -3,6 +3,7 @@ package scenario_test
 import (
 	"context"
 	"database/sql"
+	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -389,19 +390,31 @@ func TestDoTxOutlivesAnOuterRowThatItDoesNotDependOn(t *testing.T) {
 
 // The store's fence may report the missing row before it notices that its context is canceled.
 func TestDoTxDoesNotOutliveAnOuterRowThatItDependsOn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, db := newRig(t), emptydb.Open(t)
-		st := &fenceLog{Store: r.mem}
-		c := r.on(st, three())
-		outer := mustLock(t, c, "outer")
-		st.before = func(name string) {
-			if name == "outer" {
-				require.NoError(t, outer.Unlock())
-				st.fail = ErrLost
-			}
-		}
+	for joins := range 3 {
+		bubble(t, fmt.Sprint(joins, " joins in between"), func(t *testing.T) {
+			r, db := newRig(t), emptydb.Open(t)
+			st := &fenceLog{Store: r.mem}
+			c := r.on(st, three())
+			first := mustLock(t, c, "first")
+			defer first.Unlock()
+			outer, err := c.Lock(first.Context(), "outer")
+			require.NoError(t, err)
 
-		require.ErrorIs(t, c.DoTx(outer.Context(), db.DB, "order", noChange), ErrLost)
-		assert.Zero(t, db.Commits.Load())
-	})
+			ctx := outer.Context()
+			for range joins {
+				joined := first.Join(ctx)
+				defer joined.Unlock()
+				ctx = joined.Context()
+			}
+
+			st.before = func(name string) {
+				if name == "outer" {
+					require.NoError(t, outer.Unlock())
+					st.fail = ErrLost
+				}
+			}
+			require.ErrorIs(t, c.DoTx(ctx, db.DB, "order", noChange), ErrLost)
+			assert.Zero(t, db.Commits.Load())
+		})
+	}
 }
