@@ -44,7 +44,7 @@ func TestTextEndsAtTheFirstCredential(t *testing.T) {
 		`dial tcp db:5432: cannot log in as app:s3cret@tcp(db:3306)/orders`: `dial tcp db:5432: cannot log in as app:xxxxx`,
 	} {
 		assert.Equal(t, want, withoutSecrets(text))
-		assert.Equal(t, want, withoutCredentials(want), "a record is masked again when it is read")
+		assert.Equal(t, want, maskStoredPasswords(want), "a record is masked again when it is read")
 	}
 }
 
