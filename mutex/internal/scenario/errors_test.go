@@ -33,6 +33,7 @@ func TestIsLockError(t *testing.T) {
 			"lost":                c.Do(t.Context(), "job", func(context.Context) error { r.vanish("job"); return nil }),
 			"a commit in doubt":   c.DoTx(t.Context(), committingWith(t, io.ErrUnexpectedEOF), "job", noChange),
 			"the maximum hold":    holder.Err(),
+			"unlocked":            ErrUnlocked,
 			"wrapped":             fmt.Errorf("pay: %w", ErrClosed),
 		} {
 			assert.True(t, IsLockError(err), name)

@@ -233,3 +233,20 @@ func TestHandlesWaitForReplicas(t *testing.T) {
 		require.NoError(t, g.Unlock())
 	})
 }
+
+func TestRowOfAHandleNamesWhoTookAndWhoBorrowedIt(t *testing.T) {
+	bubble(t, "a step in another process", func(t *testing.T) {
+		r := newRig(t)
+		taker := r.healthy(Config{Instance: "web1"})
+		h, err := taker.Detach(mustLock(t, taker, "deploy"), time.Hour)
+		require.NoError(t, err)
+		require.Regexp(t, `^detached/.*web1`, r.owner("deploy"))
+
+		g, err := r.healthy(Config{Instance: "web2"}).Borrow(t.Context(), h)
+		require.NoError(t, err)
+		require.Regexp(t, `^borrowed/.*web2`, r.owner("deploy"))
+
+		require.NoError(t, g.Unlock())
+		require.Regexp(t, `^detached/.*web1`, r.owner("deploy"))
+	})
+}
