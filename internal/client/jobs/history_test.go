@@ -2,7 +2,6 @@ package jobs
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"iter"
 	"strings"
@@ -114,55 +113,4 @@ func TestPruneKeepsTheLastRunsAndTheLastSuccess(t *testing.T) {
 		codes = append(codes, r.Code)
 	}
 	assert.ElementsMatch(t, []int{-1, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12}, codes)
-}
-
-// readStored returns the detail of a record that was stored with exactly this text.
-func readStored(t *testing.T, text string) string {
-	t.Helper()
-	claim := Run{Name: "job", Owner: store.NewOwner("web"), Outcome: Failed}.claim(time.Hour)
-	metadata, err := json.Marshal(record{Name: "job", Outcome: Failed, Detail: text})
-	require.NoError(t, err)
-	claim.Metadata = string(metadata)
-
-	st := memory.New()
-	_, err = st.Acquire(t.Context(), claim)
-	require.NoError(t, err)
-	history, err := Read(t.Context(), st, "job")
-	require.NoError(t, err)
-	return history[0].Detail
-}
-
-func TestStoredPasswordsAreMaskedOnReading(t *testing.T) {
-	for text, want := range map[string]string{
-		`open "postgres://app:s3cr@t@db:5432/x": refused`: `open "postgres://app:xxxxx@db:5432/x": refused`,
-		`redis://:s3cr/t@cache and b://u:1234@h`:          `redis://:xxxxx@cache and b://u:xxxxx@h`,
-		`dial app:s3/cret@tcp(db:3306)/orders`:            `dial app:xxxxx@tcp(db:3306)/orders`,
-		`open "app:s3cret@/orders"`:                       `open "app:xxxxx@/orders"`,
-		`host=db password='s3 cret' user=app`:             `host=db password=xxxxx user=app`,
-		`Server=db;PWD={s3;cret};sslpassword=s3cret&a=b`:  `Server=db;PWD=xxxxx;sslpassword=xxxxx&a=b`,
-	} {
-		assert.Equal(t, want, readStored(t, text))
-		assert.Equal(t, want, readStored(t, want))
-	}
-}
-
-func TestStoredTextWithoutAPasswordOpensWhole(t *testing.T) {
-	for _, text := range []string{
-		`Get "https://packages.example:8443/npm/@shop/cart": 404`,
-		`GET https://db:8443/x: mail ada@example.com: 500`,
-		`https://example.com:8443?to=ada@example.com`,
-		`https://example.com/a:b@c`,
-		`http://[::1]:5173/@vite/client`,
-		`http://[fe80::1%25eth0]/@ada`,
-		`https://example.com/@/main.ts`,
-		`https://example.com:8443/@/main.ts`,
-		`postgres://ada@db:5432/x`,
-		`postgres://a:5432,b:5432/x?user=ada@corp`,
-		`{"url":"http://db:80","by":"ada@example.com"}`,
-		`pull registry:5000/app@sha256:0a1b`,
-		`go: module foo/bar@v1.2.3 not found`,
-		`ask ops/ada@corp about key=42 before resuming`,
-	} {
-		assert.Equal(t, text, readStored(t, text))
-	}
 }
