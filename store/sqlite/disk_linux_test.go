@@ -28,10 +28,14 @@ func TestNetworkFileSystemIsRefused(t *testing.T) {
 	require.NoError(t, openStore(t, existing, systemClock()).Close())
 	missing := newPath(t)
 
-	countAs(t, unix.NFS_SUPER_MAGIC)
-	for _, path := range []string{existing, missing} {
-		_, err := Open(path)
-		refused(t, err, store.ErrMisconfigured, "is on a network file system (NFS)")
+	for name, kind := range map[string]uint32{"NFS": unix.NFS_SUPER_MAGIC, "Lustre": 0x0bd00bd0} {
+		t.Run(name, func(t *testing.T) {
+			countAs(t, kind)
+			for _, path := range []string{existing, missing} {
+				_, err := Open(path)
+				refused(t, err, store.ErrMisconfigured, "is on a network file system ("+name+")")
+			}
+		})
 	}
 	assert.NoFileExists(t, missing)
 }
