@@ -87,6 +87,18 @@ func TestCrashIsNotHiddenByASuccessThatCameBeforeIt(t *testing.T) {
 	})
 }
 
+func TestCrashIsNotDatedByTheRowOfALaterHolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		crashed := inSlot(1, 2, Running, 0)
+		st := storeWith(t, crashed, inSlot(2, 2, Succeeded, 0))
+
+		time.Sleep(time.Second) // a holder without a record takes the slot after the success
+		_, err := st.Acquire(t.Context(), store.Claim{Name: crashed.Name, Owner: store.NewOwner("web"), TTL: time.Minute})
+		require.NoError(t, err)
+		assert.Equal(t, "sync succeeded", describe(t, st, "", Limit{}))
+	})
+}
+
 func TestFailureOutlastsTheRunsThatBeganAfterIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		runs := []Run{inSlot(1, 3, Failed, 2*time.Hour), inSlot(2, 3, Succeeded, time.Hour)}

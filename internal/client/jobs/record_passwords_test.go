@@ -12,11 +12,11 @@ import (
 	"github.com/aaravsoft/leasehold/store/memory"
 )
 
-// readStored returns the detail of a record that was stored with exactly this text.
-func readStored(t *testing.T, text string) string {
+// readStored returns the detail of a record that was stored with exactly this outcome and text.
+func readStored(t *testing.T, outcome Outcome, text string) string {
 	t.Helper()
-	claim := Run{Name: "job", Owner: store.NewOwner("web"), Outcome: Failed}.claim(time.Hour)
-	metadata, err := json.Marshal(record{Name: "job", Outcome: Failed, Detail: text})
+	claim := Run{Name: "job", Owner: store.NewOwner("web"), Outcome: outcome}.claim(time.Hour)
+	metadata, err := json.Marshal(record{Name: "job", Outcome: outcome, Detail: text})
 	require.NoError(t, err)
 	claim.Metadata = string(metadata)
 
@@ -50,8 +50,10 @@ func TestStoredPasswordsAreMaskedOnReading(t *testing.T) {
 		`Server=db;PWD={s3;cret};sslpassword=s3cret&a=b`:     `Server=db;PWD=xxxxx;sslpassword=xxxxx&a=b`,
 		`postgres://db:5432/x?user=ada@corp&password=s3cret`: `postgres://db:5432/x?user=ada@corp&password=xxxxx`,
 	} {
-		assert.Equal(t, want, readStored(t, text))
-		assert.Equal(t, want, readStored(t, want), "a record is masked again when it is read")
+		for _, outcome := range []Outcome{Failed, Paused} {
+			assert.Equal(t, want, readStored(t, outcome, text), outcome)
+			assert.Equal(t, want, readStored(t, outcome, want), "a record is masked again when it is read")
+		}
 	}
 }
 
@@ -72,6 +74,8 @@ func TestStoredTextWithoutAPasswordOpensWhole(t *testing.T) {
 		`go: module foo/bar@v1.2.3 not found`,
 		`ask ops/ada@corp about key=42 before resuming`,
 	} {
-		assert.Equal(t, text, readStored(t, text))
+		for _, outcome := range []Outcome{Failed, Paused} {
+			assert.Equal(t, text, readStored(t, outcome, text), outcome)
+		}
 	}
 }

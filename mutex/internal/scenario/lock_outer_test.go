@@ -388,6 +388,42 @@ func TestDoTxOutlivesAnOuterRowThatItDoesNotDependOn(t *testing.T) {
 	}
 }
 
+// Any other error may have aborted the transaction, even if the work does not depend on the row.
+func TestDoTxFailsIfTheFenceOfAnUnneededOuterRowFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, db := newRig(t), emptydb.Open(t)
+		st := &fenceLog{Store: r.mem}
+		c := r.on(st, three())
+		outer := mustLock(t, c, "z")
+		st.before = func(name string) {
+			if name == "z" {
+				require.NoError(t, outer.Unlock())
+				st.fail = ErrUnavailable
+			}
+		}
+
+		err := c.DoTx(ownLifetime{outer.Context(), t.Context()}, db.DB, "order", noChange)
+		require.ErrorIs(t, err, ErrUnavailable)
+		assert.Zero(t, db.Commits.Load())
+	})
+}
+
+func TestDoTxDoesNotOutliveARowOfItsOwnLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, db := newRig(t), emptydb.Open(t)
+		st := &fenceLog{Store: r.mem}
+		all := joinAll(t, r.on(st, three()), t.Context(), "a", "z")
+		st.before = func(name string) {
+			if name == "z" {
+				require.NoError(t, all[1].Unlock())
+			}
+		}
+
+		require.ErrorIs(t, all[0].DoTx(db.DB, noChange), ErrLost)
+		assert.Zero(t, db.Commits.Load())
+	})
+}
+
 // The store's fence may report the missing row before it notices that its context is canceled.
 func TestDoTxDoesNotOutliveAnOuterRowThatItDependsOn(t *testing.T) {
 	for joins := range 3 {
