@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"database/sql"
 	"fmt"
 	"log/slog"
 	"math"
@@ -119,6 +120,16 @@ func TestConfig(t *testing.T) {
 		_, err := c.Lock(nil, "job")
 		require.ErrorIs(t, err, ErrInvalid)
 		require.NoError(t, mustLock(t, c, "job", nil).Unlock())
+	})
+	bubble(t, "isolation levels", func(t *testing.T) {
+		c := newRig(t).client(three())
+		for _, level := range []sql.IsolationLevel{sql.LevelDefault - 1, sql.LevelLinearizable + 1} {
+			_, err := c.Lock(t.Context(), "job", WithIsolation(level))
+			require.ErrorIs(t, err, ErrInvalid)
+		}
+		for level := sql.LevelDefault; level <= sql.LevelLinearizable; level++ {
+			require.NoError(t, mustLock(t, c, "job", WithIsolation(level)).Unlock())
+		}
 	})
 }
 

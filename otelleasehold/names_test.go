@@ -37,16 +37,21 @@ func TestAttributesAndUnitsKeepTheirNames(t *testing.T) {
 
 		var collected metricdata.ResourceMetrics
 		require.NoError(t, r.reader.Collect(t.Context(), &collected))
+		assert.Equal(t, "github.com/aaravsoft/leasehold/otelleasehold", collected.ScopeMetrics[0].Scope.Name)
+
 		units := map[string]string{}
 		for _, m := range collected.ScopeMetrics[0].Metrics {
 			units[m.Name] = m.Unit
 		}
 		assert.Subset(t, units, map[string]string{
-			"leasehold.wait.duration": "s",
-			"leasehold.hold.duration": "s",
-			"leasehold.waiters":       "{caller}",
-			"leasehold.locks":         "{lock}",
-			"leasehold.losses":        "{lock}",
+			"leasehold.wait.duration":   "s",
+			"leasehold.hold.duration":   "s",
+			"leasehold.waiters":         "{caller}",
+			"leasehold.locks":           "{lock}",
+			"leasehold.losses":          "{lock}",
+			"leasehold.breaker.changes": "{change}",
+			"leasehold.failures":        "{request}",
+			"leasehold.overloads":       "{caller}",
 		})
 	})
 }

@@ -26,6 +26,7 @@ func TestLockAll(t *testing.T) {
 		require.NoError(t, all.Err())
 		r.faults.Add(faultstore.Fault{Ops: faultstore.Release, Delay: time.Millisecond, Before: func() { assert.Error(t, all.Context().Err()) }})
 		require.NoError(t, all.Unlock())
+		require.ErrorIs(t, all.Err(), ErrUnlocked)
 		require.Equal(t, time.Millisecond, r.at(), "all are released at the same time")
 		require.Empty(t, r.rowNames())
 	})
