@@ -191,6 +191,20 @@ func TestEachChangeIsYieldedOnce(t *testing.T) {
 	})
 }
 
+func TestChangesEndsWhenItsLoopIsLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		observer, err := leader.NewObserver(memory.New(), "job")
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+
+		for range observer.Changes(ctx) {
+			break
+		}
+		assert.NoError(t, ctx.Err(), "the loop must end before its context does")
+	})
+}
+
 func TestCallersShareOneRequestASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st, observer := observe(t)

@@ -69,7 +69,7 @@ func TestQualifiedTableIsNotCreatedButStillOpens(t *testing.T) {
 
 			script := strings.ReplaceAll(f.tool("schema", "--table", "earlier"), "earlier", table)
 			must(db.ExecContext(t.Context(), script))
-			for _, args := range [][]string{{"schema", "--apply"}, {"run", "job", "-q", "--", "true"}, {"doctor", "--read-only"}} {
+			for _, args := range [][]string{{"schema", "--apply"}, {"run", "job", "-q", "--", "true"}, {"list"}, {"doctor", "--read-only"}} {
 				code, out, errs := inProcess(t, f.env, append([]string{"--table", table}, args...)...)
 				require.Zero(t, code, "%v: %s%s", args, out, errs)
 

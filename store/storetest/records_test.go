@@ -38,3 +38,18 @@ func TestStoreThatListsRecordsPasses(t *testing.T) {
 		Exec: synctest.Test, Exact: true, Rounds: 5,
 	})
 }
+
+// refusesRecords is a store that does not know records, so it rejects their names as reserved.
+type refusesRecords struct{ *memory.Store }
+
+func (s refusesRecords) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
+	c.Record = false
+	return s.Store.Acquire(ctx, c)
+}
+
+func TestStoreThatRefusesRecordsPasses(t *testing.T) {
+	storetest.Run(t, storetest.Harness{
+		Open: func(*testing.T) store.Store { return refusesRecords{memory.New()} },
+		Exec: synctest.Test, Exact: true, Rounds: 5,
+	})
+}
