@@ -26,6 +26,7 @@ func TestAttributesAndUnitsKeepTheirNames(t *testing.T) {
 		<-g.Context().Done()
 		require.ErrorIs(t, g.Unlock(), mutex.ErrLost)
 		assert.Subset(t, r.collect(), series{"losses{reason=broken}": 1})
+		assert.Contains(t, r.collect(), "hold.duration{error.type=lost,class=a/*}")
 
 		spans := map[string][]attribute.KeyValue{}
 		for _, span := range r.spans.Ended() {
@@ -53,5 +54,20 @@ func TestAttributesAndUnitsKeepTheirNames(t *testing.T) {
 			"leasehold.failures":        "{request}",
 			"leasehold.overloads":       "{caller}",
 		})
+	})
+}
+
+func TestSpanOfARefusalNamesItsResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		g, err := r.Lock(t.Context(), "job")
+		require.NoError(t, err)
+		defer g.Unlock()
+		_, err = r.TryLock(t.Context(), "job")
+		require.ErrorIs(t, err, mutex.ErrHeld)
+
+		spans := r.spans.Ended()
+		require.Len(t, spans, 2)
+		assert.Contains(t, spans[1].Attributes(), attribute.String("leasehold.result", "refused"))
 	})
 }

@@ -24,15 +24,22 @@ func finding(t *testing.T, s *mysql.Store, check string) store.Finding {
 
 func TestManyProcessesCreateATableWithAnOddNameInAnotherDatabase(t *testing.T) {
 	h := newHome(t)
-	cfg := mysql.Config{Schema: h.server.Database(t), Table: "{now}; c.ttl `'ä?\\"}
+	cfg := mysql.Config{Schema: h.server.Database(t), Table: "{now}; ttl `'ä?\\"}
 	var all sync.WaitGroup
 	for range 4 {
 		s := h.openAt(h.url(), cfg)
-		all.Go(func() { assert.NoError(t, s.Create(t.Context())) })
+		all.Go(func() { assert.NoError(t, s.EnsureSchema(t.Context())) })
 	}
 	all.Wait()
+	h.grant(h.openAt(h.url(), cfg), "job")
+}
+
+func TestExistingTableWithAnOddNameWorksInAnotherDatabase(t *testing.T) {
+	h := newHome(t)
+	cfg := mysql.Config{Schema: h.server.Database(t), Table: "{now}; c.ttl `'ä?\\"}
 	user, address := h.user("")
 	admin := h.openAt(h.url(), cfg)
+	require.NoError(t, admin.Create(t.Context()))
 	require.NoError(t, admin.Grant(t.Context(), "'"+user+"'@'%'"))
 	require.ErrorContains(t, admin.Grant(t.Context(), "mistyped"), "no such account")
 
