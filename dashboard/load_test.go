@@ -1,8 +1,11 @@
 package dashboard_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -136,18 +139,29 @@ func TestOldReadingSaysItsAgeAndKeepsItsBars(t *testing.T) {
 func TestStoreThatIsDownGetsOneRequestAtATimeWithRests(t *testing.T) {
 	for name, outage := range outages {
 		t.Run(name, func(t *testing.T) {
-			withDistant(t, 1, time.Millisecond, func(t *testing.T, st *distant, h http.Handler) {
-				st.set(time.Millisecond, outage)
-				began := time.Now()
-				var viewers sync.WaitGroup
-				for _, target := range []string{"/", "/?prefix=a"} {
-					viewers.Go(func() { assert.Contains(t, words(poll(h, target, 10*time.Minute)), "The store cannot be read") })
-				}
-				viewers.Wait()
-				assert.LessOrEqual(t, st.share(began), 0.72, "5 s for each attempt, and 2 s between them")
-			})
+			for _, latency := range []time.Duration{time.Millisecond, 400 * time.Millisecond} {
+				withDistant(t, 1, latency, func(t *testing.T, st *distant, h http.Handler) {
+					st.set(latency, outage)
+					began := time.Now()
+					var viewers sync.WaitGroup
+					for _, target := range []string{"/", "/?prefix=a"} {
+						viewers.Go(func() { assert.Contains(t, words(poll(h, target, 10*time.Minute)), "The store cannot be read") })
+					}
+					viewers.Wait()
+					assert.LessOrEqual(t, st.share(began), 0.72, "5 s for each attempt, and 2 s between them")
+				})
+			}
 		})
 	}
+}
+
+func TestFailuresAfterMuchWorkAreFollowedByRests(t *testing.T) {
+	withDistant(t, 1000, 100*time.Millisecond, func(t *testing.T, st *distant, h http.Handler) {
+		st.set(100*time.Millisecond, outages["blocked records"])
+		began := time.Now()
+		poll(h, "/", 20*time.Minute)
+		assert.LessOrEqual(t, st.share(began), 0.72, "5 s for each attempt, and 2 s between them")
+	})
 }
 
 func TestPageRecoversWithinTenSeconds(t *testing.T) {
@@ -186,6 +200,11 @@ func TestSingleStallsDoNotFreezeThePage(t *testing.T) {
 			requireLiveBy(t, h, time.Now().Add(10*time.Second))
 			time.Sleep(time.Second)
 		}
+
+		st.set(2*time.Second, nil)
+		began := time.Now()
+		poll(h, "/", 30*time.Minute)
+		assert.LessOrEqual(t, st.share(began), 0.1, "further stalls count")
 	})
 }
 
@@ -195,6 +214,44 @@ func TestPageRecoversIfTheStoreReturnsSlower(t *testing.T) {
 		assert.Contains(t, words(poll(h, "/", 20*time.Second)), "no response within 5s")
 		st.set(800*time.Millisecond, nil)
 		assert.Less(t, timeUntil(t, h, "/", "1 held"), 10*time.Second)
+	})
+}
+
+func TestPageRecoversIfOnlyTheRecordsReturnSlower(t *testing.T) {
+	withDistant(t, 1, 0, func(t *testing.T, st *distant, h http.Handler) {
+		st.set(0, hang)
+		get(h, "/")
+		st.set(100*time.Millisecond, func(ctx context.Context, prefix string) error {
+			if strings.HasPrefix(prefix, store.Records) {
+				return sleep(ctx, time.Second)
+			}
+			return nil
+		})
+		assert.Less(t, timeUntil(t, h, "/", "1 held"), 10*time.Second)
+	})
+}
+
+func TestSlowStoreIsReadAfterARefusal(t *testing.T) {
+	withDistant(t, 1, 0, func(t *testing.T, st *distant, h http.Handler) {
+		st.set(0, func(ctx context.Context, _ string) error {
+			return errors.Join(sleep(ctx, 400*time.Millisecond), errors.New("refused"))
+		})
+		get(h, "/")
+		st.set(time.Second, nil)
+		assert.Less(t, timeUntil(t, h, "/", "1 held"), 10*time.Second)
+	})
+}
+
+func TestPageWithManyLookupsRecovers(t *testing.T) {
+	withJobs(t, func(t *testing.T, inner *memory.Store, locks *mutex.Client) {
+		for i := range 5 {
+			require.NoError(t, locks.Pause(t.Context(), fmt.Sprint(i), time.Hour, ""))
+		}
+		st := &distant{Inspector: inner, fault: hang}
+		h := dashboard.Handler(st, dashboard.Config{})
+		get(h, "/")
+		st.set(300*time.Millisecond, nil)
+		assert.Less(t, timeUntil(t, h, "/", "5 paused"), 10*time.Second)
 	})
 }
 
