@@ -13,6 +13,7 @@ import (
 // outer lock is lost or unlocked. The reverse does not hold: the outer lock neither ends nor fails with the composite.
 type composite struct {
 	dependents dependents
+	pools      busyPools // of the DoTx calls of all parts
 
 	mu       sync.Mutex
 	own      []*Control                // the parts that have their own grant

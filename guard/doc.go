@@ -40,4 +40,15 @@
 // A frozen process notices that its lease has expired only when it runs again, and it may write before it notices.
 // Likewise, a request that was sent before the context was canceled can still take effect under the next holder.
 // [Guard.Token] and [Guard.Fence] protect your data from such writes.
+//
+// # Related locks
+//
+// Work under one lock often acquires another. The contexts show how such locks are related:
+//
+//   - A context carries a guard if it derives from that guard's context. The context of any guard of a LockAll carries
+//     all its names. A call can join a lock that its context carries, and is refused instead of waiting for it.
+//   - An outer lock is a carried lock whose loss would cancel the context. After context.WithoutCancel, a lock is still
+//     carried, but it is no longer an outer lock. [Guard.DoTx] commits only if its outer locks are held.
+//   - An inner lock is one that the function of a DoTx acquires with the context that it receives. DoTx commits only if
+//     its inner locks are held too.
 package guard

@@ -2,12 +2,13 @@ package guard
 
 import (
 	"context"
+	"iter"
 	"reflect"
 	"slices"
 )
 
-// This file finds the outer locks of a DoTx, which are the other locks whose loss would cancel its context. The client
-// learns of a loss late, and a cancellation does not recall a commit that was sent. So DoTx fences these locks too.
+// This file finds outer locks, which the package comment defines. The client learns of a loss late, and a cancellation does
+// not recall a commit that was sent. So DoTx fences its outer locks too.
 
 // outerGrants returns the grants of the outer locks that the guard's DoTx has to fence. The caller must check afterward
 // that the guard's context is still live, because the slots of a writer are left out once it has unlocked.
@@ -18,7 +19,7 @@ func (g *Guard) outerGrants() []*Control {
 	}
 
 	var locks []lockRef
-	for _, outer := range g.cancelers() {
+	for _, outer := range g.outerGuards() {
 		// The lock of another client may be in another database.
 		sameClient := outer.control.shared.Client == client
 		if sameClient && outer.key() != g.key() {
@@ -28,37 +29,61 @@ func (g *Guard) outerGrants() []*Control {
 	return grantsOf(locks...)
 }
 
-// cancelers returns the guards whose cancellation reaches the context of g, directly or through other guards.
-func (g *Guard) cancelers() (found []*Guard) {
-	pending := g.directCancelers()
+// outerGuards returns the guards whose cancellation reaches the context of g, directly or through other guards.
+func (g *Guard) outerGuards() (found []*Guard) {
+	pending := g.directOuterGuards()
 	for len(pending) > 0 {
 		next := pending[0]
 		pending = pending[1:]
 		if !slices.Contains(found, next) {
 			found = append(found, next)
-			pending = append(pending, next.directCancelers()...)
+			pending = append(pending, next.directOuterGuards()...)
 		}
 	}
 	return found
 }
 
-// directCancelers returns the guards whose cancellation reaches the context of g without passing another guard.
-func (g *Guard) directCancelers() (guards []*Guard) {
-	parent := g.control.ctx
+// directOuterGuards returns the guards whose cancellation reaches the context of g without passing another guard.
+func (g *Guard) directOuterGuards() (guards []*Guard) {
 	if g.joined != nil {
 		guards = append(guards, g.joined.source)
-		parent = g.joined.caller
 	}
 
-	outer := cancelerOf(parent)
+	parent := g.parentContext()
+	outer := outerGuardOf(parent)
 	if outer != nil && !outer.control.isOutlivedBy(parent) {
 		guards = append(guards, outer)
 	}
 	return guards
 }
 
+// parentContext returns a context that stands for the one that was passed to [New] or [Guard.Join].
+func (g *Guard) parentContext() context.Context {
+	if g.joined != nil {
+		return g.joined.caller
+	}
+	return g.control.ctx
+}
+
+// callPath yields the outer guards inside whose work a call with ctx is made, innermost first. Each comes with the context
+// through which the path has reached it.
+//
+// Unlike [Guard.outerGuards], it does not lead from a guard to the lock that the guard has joined. So a call with both
+// mutex.WithJoin and mutex.WithoutCancel stays under its lock, but is not a part of that lock's transaction.
+func callPath(ctx context.Context) iter.Seq2[*Guard, context.Context] {
+	return func(yield func(*Guard, context.Context) bool) {
+		for {
+			g := outerGuardOf(ctx)
+			if g == nil || !yield(g, ctx) {
+				return
+			}
+			ctx = g.parentContext()
+		}
+	}
+}
+
 // isOutlivedBy reports whether the grant has been unlocked, but ctx is still live. That proves that the work under ctx
-// does not depend on the grant. For example, the grant may be a later name of a LockAll, or [cancelerOf] may have
+// does not depend on the grant. For example, the grant may be a later name of a LockAll, or [outerGuardOf] may have
 // misjudged a custom context.
 func (c *Control) isOutlivedBy(ctx context.Context) bool {
 	// Unlock cancels the derived contexts while it holds the mutex that context.Cause takes. So once Cause has reported the
@@ -75,11 +100,11 @@ func (c *Control) isOutlivedBy(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// cancelerOf returns the innermost guard that ctx carries, if ctx is canceled when that guard's context is. It returns nil
+// outerGuardOf returns the innermost guard that ctx carries, if ctx is canceled when that guard's context is. It returns nil
 // if ctx carries no guard, or if [context.WithoutCancel] has cut the link.
-func cancelerOf(ctx context.Context) *Guard {
-	g, carried := ctx.Value(guardKey{}).(*Guard)
-	if !carried {
+func outerGuardOf(ctx context.Context) *Guard {
+	g := innermostGuard(ctx)
+	if g == nil {
 		return nil
 	}
 
@@ -95,7 +120,7 @@ func cancelerOf(ctx context.Context) *Guard {
 // parentOf returns the context that ctx embeds, or nil if there is none. Package context has no function for this, but
 // its cancelable contexts and value contexts embed their parents, as most custom contexts do.
 //
-// [cancelerOf] needs the parent to tell WithTimeout(WithoutCancel(ctx)) from WithTimeout(ctx). Treating both alike would
+// [outerGuardOf] needs the parent to tell WithTimeout(WithoutCancel(ctx)) from WithTimeout(ctx). Treating both alike would
 // either tie background work to its caller's lock, or take a nested call for background work.
 func parentOf(ctx context.Context) context.Context {
 	v := reflect.Indirect(reflect.ValueOf(ctx))

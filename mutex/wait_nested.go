@@ -25,16 +25,16 @@ type nesting struct {
 	warned  bool
 }
 
-// endsWithGuard reports whether ctx carries a guard, and is canceled when that guard's context is. If so, the guard's
+// hasOuterLock reports whether ctx carries a guard, and is canceled when that guard's context is. If so, the guard's
 // holder must be waiting for the call that uses ctx, because an Unlock would cancel that call. If
 // [context.WithoutCancel] has cut the link, the call may instead be background work that the holder does not wait for.
-func endsWithGuard(ctx context.Context) bool {
+func hasOuterLock(ctx context.Context) bool {
 	if ctx == nil {
 		return false
 	}
 
 	for innermost := range guard.Carried(ctx) {
-		return link.Of(innermost).Cancels(ctx)
+		return link.Of(innermost).IsOuter(ctx)
 	}
 	return false
 }
@@ -57,7 +57,7 @@ func (n *nesting) add(w *waiter) {
 // remove stops tracking a caller, and forgets each guard that no other waiting caller carries.
 func (n *nesting) remove(w *waiter) {
 	delete(n.fresh, w)
-	for _, g := range w.outer {
+	for _, g := range w.carried {
 		if c := n.carried[g.Owner()]; c != nil {
 			delete(c.waiters, w)
 			if len(c.waiters) == 0 {
@@ -76,15 +76,15 @@ func (n *nesting) index(set *Set) {
 	for w := range n.fresh {
 		delete(n.fresh, w)
 		limitedWait := !w.Until.IsZero()
-		if set != nil && limitedWait && !set.coveredBy(w.outer) {
+		if set != nil && limitedWait && !set.coveredBy(w.carried) {
 			continue
 		}
 
-		for _, g := range w.outer {
+		for _, g := range w.carried {
 			if set != nil && !set.has(g.Name()) {
 				continue
 			}
-			if set != nil && w.background && !set.coveredBy(w.outer) {
+			if set != nil && w.background && !set.coveredBy(w.carried) {
 				n.unsure = true // lets [waitList.warnNested] warn of a possible deadlock
 				break
 			}

@@ -41,9 +41,9 @@ func TestContextEndsWithItsGuardExceptAfterWithoutCancel(t *testing.T) {
 			g, err := newRig(t).healthy(three()).Lock(context.WithoutCancel(t.Context()), "job")
 			require.NoError(t, err)
 			defer g.Unlock()
-			assert.True(t, endsWithGuard(wrap(t, g.Context())))
-			assert.False(t, endsWithGuard(wrap(t, context.WithoutCancel(g.Context()))))
-			assert.False(t, endsWithGuard(wrap(t, t.Context())))
+			assert.True(t, hasOuterLock(wrap(t, g.Context())))
+			assert.False(t, hasOuterLock(wrap(t, context.WithoutCancel(g.Context()))))
+			assert.False(t, hasOuterLock(wrap(t, t.Context())))
 			assert.Zero(t, printed.calls)
 		})
 	}

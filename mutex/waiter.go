@@ -15,7 +15,7 @@ type waiter struct {
 	terms
 
 	parent  context.Context // the parent of the guard's context
-	outer   []*Guard        // the guards that the caller's contexts carry
+	carried []*Guard        // the guards that the caller's contexts carry
 	started time.Time
 
 	done   chan struct{} // closed by finish
@@ -43,7 +43,7 @@ func (c *Client) enqueue(name string, o options, w *waiter) (*waitList, error) {
 func (c *Client) newWaiter(ctx context.Context, o options, t timing) *waiter {
 	w := &waiter{
 		terms:   o.terms,
-		outer:   slices.Collect(guard.Carried(ctx)),
+		carried: slices.Collect(guard.Carried(ctx)),
 		started: time.Now(),
 		done:    make(chan struct{}),
 	}
@@ -52,10 +52,10 @@ func (c *Client) newWaiter(ctx context.Context, o options, t timing) *waiter {
 	parent := ctx
 	if o.parent != nil {
 		parent = o.parent
-		w.outer = slices.AppendSeq(w.outer, guard.Carried(parent))
+		w.carried = slices.AppendSeq(w.carried, guard.Carried(parent))
 		w.ownParent = true
-	} else if len(w.outer) > 0 {
-		w.enclosing = w.outer[0]
+	} else if len(w.carried) > 0 {
+		w.innermost = w.carried[0]
 	}
 
 	// Put a context of our own between the user's and the guard's. Creating or canceling a context calls methods of its
@@ -70,8 +70,8 @@ func (c *Client) newWaiter(ctx context.Context, o options, t timing) *waiter {
 		w.parent = w.trace
 	}
 
-	if o.set != nil && o.set.hasAnyOf(w.outer) {
-		w.background = !endsWithGuard(ctx) && !endsWithGuard(o.parent)
+	if o.set != nil && o.set.hasAnyOf(w.carried) {
+		w.background = !hasOuterLock(ctx) && !hasOuterLock(o.parent)
 	}
 	return w
 }

@@ -8,6 +8,7 @@ import (
 	"context"
 	"database/sql"
 	"sync/atomic"
+	"time"
 
 	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
 )
@@ -36,9 +37,13 @@ type Guard interface {
 	// application, and the first call must pass this guard itself.
 	Tie(part Guard)
 
-	// AddCallers tells the guard about enclosing locks that its context does not carry. It must be called before the
-	// guard is returned to the application.
-	AddCallers(callers []Guard)
+	// CarryTogether is called on the first guard of a LockAll, and lets the context of each guard carry the later ones.
+	// It must be called after the last Tie, and before the guards are returned to the application.
+	CarryTogether(later []Guard)
+
+	// AddCarried tells the guard which guards the contexts of its call have carried, because its own context may not. It
+	// must be called before the guard is returned to the application.
+	AddCarried(carried []Guard)
 
 	// SetIsolation sets the isolation level for DoTx. It must be called before the guard is returned to the application.
 	SetIsolation(level sql.IsolationLevel)
@@ -50,24 +55,27 @@ type Guard interface {
 	// the other parts of a composite lock, because this row still blocks a caller when another part is lost.
 	HoldsRow() bool
 
-	// Cancels reports whether this is the innermost guard that ctx carries, and ctx is canceled when the guard's context is.
-	Cancels(ctx context.Context) bool
+	// IsOuter reports whether this is the innermost guard that ctx carries, and ctx is canceled when the guard's context is.
+	IsOuter(ctx context.Context) bool
 
 	// CheckDetachable returns an error of class ErrInvalid if the guard cannot give its lock to a handle.
 	CheckDetachable() error
 
-	// Transact is like the guard's DoTx, but works with any driver.
-	Transact(tx Tx) error
+	// Transact is like the guard's DoTx, but works with any driver. pool is the pool or the connection on which tx begins.
+	Transact(pool any, tx Tx) error
 
-	// WarnIfInTransaction calls the client's WarnNested if the guard's DoTx is running.
-	WarnIfInTransaction()
+	// CheckNotInTx returns an [ErrNested] if work with ctx would run inside a DoTx on pool. Any guard gives the same result.
+	CheckNotInTx(ctx context.Context, pool any) error
+
+	// InnerLocks returns the inner locks of the client's innermost DoTx to whose running function ctx belongs, or nil. Any
+	// guard gives the same result.
+	InnerLocks(ctx context.Context, client *Client) InnerLocks
 }
 
 // Client is what a guard knows about the mutex.Client or lease.Lease that has acquired its lock. A mutex.Client has exactly
 // one, so the pointer also tells its guards from those of other clients.
 type Client struct {
-	Dialect    dialect.Rules
-	WarnNested func() // logs that a DoTx has begun inside another one; may be nil
+	Dialect dialect.Rules
 }
 
 // Shared is the state of one grant that its guard and its client share.
@@ -95,6 +103,10 @@ type Shared struct {
 
 	// Committed is set when a DoTx under this lock has committed.
 	Committed atomic.Bool
+
+	// LockedUntil is set by the release if the name stays locked afterward, as it does for a job or a handle. A transaction
+	// whose inner lock this is can commit until that time.
+	LockedUntil atomic.Pointer[time.Time]
 
 	// HeldTooLong is set if the maximum hold is what has canceled the context.
 	HeldTooLong atomic.Bool

@@ -39,6 +39,9 @@ type Rules struct {
 	// at this level leaves behind in the session, or "" if it leaves nothing.
 	Restore func(ctx context.Context, conn *sql.Conn, level sql.IsolationLevel) (statement string, _ error)
 
+	// TxBlocksStore is true if the store cannot grant any lock while a transaction of the application is open.
+	TxBlocksStore bool
+
 	// FenceBlocksRenewal is true if a renewal has to wait for the row lock of a fence.
 	FenceBlocksRenewal bool
 

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -104,49 +102,6 @@ func TestWorkThatUsesItsOwnGuardKeepsTheLock(t *testing.T) {
 		require.EqualValues(t, 1, db.Commits.Load())
 		require.Empty(t, r.rowNames())
 	})
-}
-
-func TestDoTxInsideAnotherWarnsOnce(t *testing.T) {
-	for name, inner := range map[string]func(ctx context.Context, c *Client, db *sql.DB) error{
-		"joined": func(ctx context.Context, c *Client, db *sql.DB) error {
-			return c.DoTx(ctx, db, "job", noChange, WithJoin())
-		},
-		"another name": func(ctx context.Context, c *Client, db *sql.DB) error { return c.DoTx(ctx, db, "other", noChange) },
-		"the guard of the context": func(ctx context.Context, _ *Client, db *sql.DB) error {
-			g, _ := FromContext(ctx, "job")
-			return g.DoTx(db, noChange)
-		},
-	} {
-		bubble(t, name, func(t *testing.T) {
-			var log strings.Builder
-			c, db := newRig(t).healthy(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}), emptydb.Open(t)
-			warnings := func() int {
-				synctest.Wait()
-				return strings.Count(log.String(), "inside another one")
-			}
-			var left context.Context
-			require.NoError(t, c.Do(t.Context(), "job", func(ctx context.Context) error {
-				var beside sync.WaitGroup
-				defer beside.Wait()
-				beside.Go(func() {
-					assert.NoError(t, c.DoTx(ctx, db.DB, "job", func(ctx context.Context, _ *sql.Tx) error {
-						left = context.WithoutCancel(ctx)
-						return workFor(time.Second)(ctx)
-					}, WithJoin()))
-				})
-				synctest.Wait()
-				return inner(ctx, c, db.DB)
-			}))
-			require.NoError(t, c.DoTx(left, db.DB, "job", noChange))
-			require.Zero(t, warnings(), "a transaction beside another, or after it, is not inside it")
-
-			for range 2 {
-				require.NoError(t, c.DoTx(t.Context(), db.DB, "job", func(ctx context.Context, _ *sql.Tx) error { return inner(ctx, c, db.DB) }))
-			}
-			require.Equal(t, 1, warnings())
-			require.EqualValues(t, 7, db.Commits.Load())
-		})
-	}
 }
 
 func TestDoTxIsUnclearOnlyAboutACommit(t *testing.T) {

@@ -1,7 +1,5 @@
 package guard
 
-import "iter"
-
 // lockRef identifies the lock that a guard stands for. It does not refer to the Guard, so a list of locks does not keep
 // the garbage collector from finding a guard that was dropped without Unlock.
 type lockRef struct {
@@ -15,34 +13,6 @@ func (l lockRef) key() lockRef {
 		l.control = nil // all parts of a composite count as one lock
 	}
 	return l
-}
-
-// enclosingLocks returns the locks under which the guard's work runs, including the guard's own lock.
-//
-// Usually these are the guards that its context carries. But a guard whose context comes from mutex.WithParent also runs
-// under the locks of its caller, which that context knows nothing about. Such a guard keeps them in Guard.callers.
-func (g *Guard) enclosingLocks() []lockRef { return locksOf(Carried(g.Context())) }
-
-// locksOf returns the locks of the guards, and the enclosing locks in their callers fields. It lists each lock once,
-// and leaves out locks that have been unlocked.
-func locksOf(guards iter.Seq[*Guard]) (locks []lockRef) {
-	seen := map[lockRef]bool{}
-	add := func(l lockRef) {
-		key := l.key()
-		// Leaving out unlocked locks bounds the list when a worker takes each lock under the previous one, forever.
-		if !seen[key] && !l.unlocked() {
-			locks = append(locks, l)
-		}
-		seen[key] = true
-	}
-
-	for g := range guards {
-		add(g.lockRef)
-		for _, l := range g.callers {
-			add(l)
-		}
-	}
-	return locks
 }
 
 // unlocked reports whether all grants of the lock have been unlocked.
