@@ -1,5 +1,5 @@
-// Package transactions shows how to commit under a lock with GORM, sqlx and ent. docs/transactions.md explains these recipes,
-// and has those for other libraries.
+// Package transactions shows how to commit under a lock with GORM, sqlx, bun and ent. docs/transactions.md explains these
+// recipes, and has those for other libraries.
 package transactions
 
 import (
@@ -9,6 +9,7 @@ import (
 	"entgo.io/ent/dialect"
 	entsql "entgo.io/ent/dialect/sql"
 	"github.com/jmoiron/sqlx"
+	"github.com/uptrace/bun"
 	"gorm.io/driver/sqlite"
 	"gorm.io/gorm"
 
@@ -40,22 +41,21 @@ func FenceGORM(guard *mutex.Guard, orm *gorm.DB, work func(session *gorm.DB) err
 	})
 }
 
-// FenceSQLX runs work in a transaction of sqlx, which has no way to adopt that of DoTx. The lock stays held.
-func FenceSQLX(guard *mutex.Guard, db *sqlx.DB, work func(context.Context, *sqlx.Tx) error) error {
-	ctx := guard.Context()
-	tx, err := db.BeginTxx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = tx.Rollback() }() // has no effect after a commit
+// SQLX runs work in the transaction of DoTx, and unlocks the guard.
+//
+// The sqlx.Tx does not know its driver, so its Rebind and its methods for named parameters always produce "?". On
+// PostgreSQL and SQL Server, use db.Rebind and db.BindNamed instead, and run the resulting statement on tx.
+func SQLX(guard *mutex.Guard, db *sqlx.DB, work func(context.Context, *sqlx.Tx) error) error {
+	return guard.DoTx(db.DB, func(ctx context.Context, tx *sql.Tx) error {
+		return work(ctx, &sqlx.Tx{Tx: tx, Mapper: db.Mapper})
+	})
+}
 
-	if err := work(ctx, tx); err != nil {
-		return err
-	}
-	if err := guard.Fence(ctx, tx); err != nil {
-		return err
-	}
-	return tx.Commit()
+// Bun runs work in the transaction of DoTx, and unlocks the guard. Each query must name the transaction, or it runs outside:
+//
+//	db.NewInsert().Conn(tx).Model(&payment).Exec(ctx)
+func Bun(guard *mutex.Guard, db *bun.DB, work func(ctx context.Context, tx bun.IConn) error) error {
+	return guard.DoTx(db.DB, func(ctx context.Context, tx *sql.Tx) error { return work(ctx, tx) })
 }
 
 // EntDriver returns the argument of ent.Driver for a client that runs in the transaction of DoTx. database is a name such

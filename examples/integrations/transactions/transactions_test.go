@@ -9,6 +9,11 @@ import (
 
 	"github.com/jmoiron/sqlx"
 	"github.com/stretchr/testify/require"
+	"github.com/uptrace/bun"
+	"github.com/uptrace/bun/dialect/mysqldialect"
+	"github.com/uptrace/bun/dialect/pgdialect"
+	"github.com/uptrace/bun/dialect/sqlitedialect"
+	"github.com/uptrace/bun/schema"
 	gormmysql "gorm.io/driver/mysql"
 	gormpostgres "gorm.io/driver/postgres"
 	"gorm.io/gorm"
@@ -29,7 +34,7 @@ func TestPostgreSQL(t *testing.T) {
 	st, err := postgres.Open(dsn, postgres.Config{})
 	require.NoError(t, err)
 	require.NoError(t, st.EnsureSchema(t.Context()))
-	testRecipes(t, st, gormpostgres.Open(dsn))
+	testRecipes(t, st, gormpostgres.Open(dsn), pgdialect.New())
 }
 
 func TestMySQL(t *testing.T) {
@@ -38,14 +43,14 @@ func TestMySQL(t *testing.T) {
 	st, err := mysql.Open(dsn, mysql.Config{})
 	require.NoError(t, err)
 	require.NoError(t, st.EnsureSchema(t.Context()))
-	testRecipes(t, st, gormmysql.Open(dsn))
+	testRecipes(t, st, gormmysql.Open(dsn), mysqldialect.New())
 }
 
 func TestSQLite(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "app.db")
 	st, err := sqlite.Open(path)
 	require.NoError(t, err)
-	testRecipes(t, st, SQLite(path))
+	testRecipes(t, st, SQLite(path), sqlitedialect.New())
 }
 
 // newClient returns a client that renews so rarely that only a fence can notice a broken lock.
@@ -57,7 +62,7 @@ func newClient(t *testing.T, st store.Store) *mutex.Client {
 }
 
 // testRecipes checks that each recipe commits under its lock, and leaves no row after an operator has broken the lock.
-func testRecipes(t *testing.T, st store.Store, dialector gorm.Dialector) {
+func testRecipes(t *testing.T, st store.Store, dialector gorm.Dialector, bunDialect schema.Dialect) {
 	locks := newClient(t, st)
 	orm, err := gorm.Open(dialector)
 	require.NoError(t, err)
@@ -80,9 +85,20 @@ func testRecipes(t *testing.T, st store.Store, dialector gorm.Dialector) {
 				return inner.Commit()
 			})
 		},
-		"FenceSQLX": func(g *mutex.Guard) error {
-			return FenceSQLX(g, sqlx.NewDb(db, dialector.Name()), func(ctx context.Context, tx *sqlx.Tx) error {
-				_, err := tx.NamedExecContext(ctx, "INSERT INTO payments (recipe) VALUES (:recipe)", payment{g.Name()})
+		"SQLX": func(g *mutex.Guard) error {
+			db := sqlx.NewDb(db, dialector.Name())
+			return SQLX(g, db, func(ctx context.Context, tx *sqlx.Tx) error {
+				statement, args, err := db.BindNamed("INSERT INTO payments (recipe) VALUES (:recipe)", payment{g.Name()})
+				require.NoError(t, err)
+				_, err = tx.ExecContext(ctx, statement, args...)
+				require.NoError(t, err)
+				return tx.GetContext(ctx, new(payment), db.Rebind("SELECT recipe FROM payments WHERE recipe = ?"), g.Name())
+			})
+		},
+		"Bun": func(g *mutex.Guard) error {
+			db := bun.NewDB(db, bunDialect)
+			return Bun(g, db, func(ctx context.Context, tx bun.IConn) error {
+				_, err := db.NewInsert().Conn(tx).Model(&payment{g.Name()}).Exec(ctx)
 				return err
 			})
 		},
