@@ -146,3 +146,39 @@ func TestStepAfterDoTxIsExplained(t *testing.T) {
 		assert.Contains(t, r.log.String(), "context canceled")
 	})
 }
+
+func TestMiddlewareInsideADoTx(t *testing.T) {
+	// inTx is a middleware that runs each request in a DoTx under the lock "order".
+	inTx := func(r *rig, next http.Handler) http.HandlerFunc {
+		return func(w http.ResponseWriter, request *http.Request) {
+			assert.NoError(r.t, r.Client.DoTx(request.Context(), emptydb.Open(r.t).DB, "order", func(ctx context.Context, _ *sql.Tx) error {
+				next.ServeHTTP(w, request.WithContext(ctx))
+				return nil
+			}))
+		}
+	}
+	created := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusCreated) }
+
+	for name, opts := range map[string][]mutex.Option{
+		"is refused":                      nil,
+		"is refused with nothing to join": {mutex.WithJoin()},
+		"is refused as a job":             {mutex.WithMinHold(time.Minute)},
+	} {
+		bubble(t, name, func(t *testing.T, r *rig) {
+			handler := r.locked(func(http.ResponseWriter, *http.Request) { t.Error("the handler runs") }, opts...)
+			assert.Equal(t, http.StatusInternalServerError, serve(inTx(r, handler), "/account").Code)
+			assert.Contains(t, r.log.String(), "put the middleware outside")
+			assert.Equal(t, http.StatusCreated, serve(r.locked(created), "/account").Code, "the name is free")
+		})
+	}
+
+	bubble(t, "works outside", func(t *testing.T, r *rig) {
+		assert.Equal(t, http.StatusCreated, serve(r.locked(inTx(r, http.HandlerFunc(created))), "/account").Code)
+	})
+	bubble(t, "can join", func(t *testing.T, r *rig) {
+		assert.Equal(t, http.StatusCreated, serve(inTx(r, r.locked(created, mutex.WithJoin())), "/order").Code)
+	})
+	bubble(t, "can be independent", func(t *testing.T, r *rig) {
+		assert.Equal(t, http.StatusCreated, serve(inTx(r, r.locked(created, mutex.WithoutCancel())), "/account").Code)
+	})
+}
