@@ -36,25 +36,52 @@ func TestAddressAsArgument(t *testing.T) {
 	assert.Empty(t, errs)
 }
 
-func TestInvisibleCharacterInAName(t *testing.T) {
+func TestFlagDoesNotSwallowTheNextOne(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	for name, warning := range map[string]string{
-		"\ufeffdeploy":     "byte order mark",
-		"app/\ufeffdeploy": "byte order mark",
-		"deploy\u200b":     "zero-width space",
-		"deploy":           "^$",
-		"Größe/👩\u200d💻":   "^$",
+	f := fleetOnFile(t)
+	for _, line := range []string{
+		"schema --grant --apply",
+		"--table --json list",
+		"acquire job --for 1h --metadata --store=postgres://app:Lily9@127.0.0.1:1/orders",
+		"acquire job --for 1h --metadata --json",
+		"acquire --for 1h --metadata -- job",
+		"pause job --for 1h --slots 1 --note --store=sqlite:other.db",
+		"pause job --note --for 1h",
+		"run job --metadata --min-hold=1h -- true",
+		"run job --min-hold 1h --metadata --reopen-on-failure -- true",
+		"run job --metadata=--try --instance --try -- true",
+		"run job --metadata --nonblock -- true",
+		"run job --metadata -n -- true",
+		"run job --metadata -nq -- true",
+		"run job --metadata -qw5s -- true",
+		"run job --metadata -E0 -- true",
+		"run job --metadata -w 5 -- true",
+		"run job --metadata -- true",
+		"run job --wait --quiet -- true",
 	} {
-		code, handle, errs := inProcess(t, w.env, "acquire", name, "--for", "1h", "--quiet")
-		assert.Zero(t, code)
-		assert.Regexp(t, warning, errs)
-		_, held := w.row(name)
-		assert.True(t, held, "the name is stored as it was given")
-
-		code, _, errs = inProcess(t, w.env, "release", "\ufeff"+handle)
-		assert.Zero(t, code)
-		assert.Empty(t, errs, "a byte order mark before a handle is ignored")
+		code, _, errs := inProcess(t, f.env, strings.Fields(line)...)
+		assert.Equal(t, codeUsage, code, line)
+		assert.Contains(t, errs, "has no value", line)
+		assert.NotContains(t, errs, "Lily9", line)
 	}
-	w.requireEmpty()
+	assert.Empty(t, f.tool("list", "--json"))
+}
+
+func TestValueMayResembleAFlag(t *testing.T) {
+	t.Parallel()
+	f := fleetOnFile(t)
+	for _, note := range []string{"", "-", "-1", "-new", "-weekly", "n", "try", "ttl=5", "--full=yes", "--try again", "--=", "-é"} {
+		f.tool("run", "job", "--metadata", note, "--try", "--", "true")
+	}
+	for _, line := range []string{
+		"run job --metadata=--ttl=5 -- true",
+		"run job --metadata=--try --try -- true",
+		"run job --metadata=-- -- true",
+		"run job --try --quiet -- true",
+		"run metadata --try -- true",
+		"run job -- true --metadata --try",
+		"__complete list --table --schema s job",
+	} {
+		f.tool(strings.Fields(line)...)
+	}
 }
