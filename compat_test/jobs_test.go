@@ -2,6 +2,7 @@ package compat
 
 import (
 	"encoding/json"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,6 +75,12 @@ func TestJobRowsOfEveryFormatStayReadable(t *testing.T) {
 			for name, want := range sample.History {
 				runs, err := locks.History(t.Context(), name)
 				require.NoError(t, err)
+
+				// The samples list the runs of a second slot only under that slot's name.
+				if secondSlot, ok := sample.History[name+" (2)"]; ok {
+					require.ElementsMatch(t, slices.Concat(want, secondSlot), runs, name)
+					continue
+				}
 				require.Equal(t, want, runs, name)
 			}
 			var held *mutex.HeldError

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"io"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -38,7 +40,7 @@ func TestPauseFailsIfAnEarlierSlotIsFreeAgain(t *testing.T) {
 	f.tool("acquire", "job (2)", "--for", "2s")
 
 	code, out, errs := inProcess(t, f.env, "pause", "job", "--for", "1ms")
-	assert.Equal(t, codeUsage, code)
+	assert.Equal(t, codeHeld, code)
 	assert.Contains(t, errs, "the job is not paused")
 	assert.NotContains(t, out, `"job (2)" is paused`)
 }
@@ -52,7 +54,7 @@ func TestPauseNoticesSlotsThatTheJobGetsDuringItsWait(t *testing.T) {
 	var pausing sync.WaitGroup
 	pausing.Go(func() {
 		code, out, errs := inProcess(t, f.env, "pause", "job", "--for", "1h")
-		assert.Equal(t, codeUsage, code)
+		assert.Equal(t, codeHeld, code)
 		assert.Contains(t, out, `slot "job" is paused`)
 		assert.Contains(t, errs, `further slots, such as "job (2)"`)
 	})
@@ -64,6 +66,19 @@ func TestPauseNoticesSlotsThatTheJobGetsDuringItsWait(t *testing.T) {
 		return strings.Contains(out, "Next")
 	}, time.Minute, 10*time.Millisecond)
 	f.tool("run", "job", "--slots", "2", "--history", "1h", "--", "true")
+}
+
+func TestUsageCodeOfPauseMeansThatNothingIsPaused(t *testing.T) {
+	a := &app{notices: display.NewNotices(io.Discard)}
+	nested := usagef("it would wait for itself")
+	for code, err := range map[int]error{
+		codeUsage:         nested,
+		codeHeld:          &jobs.SlotError{Slot: "job (2)", Err: nested},
+		codeUnavailable:   &jobs.SlotError{Slot: "job (2)", Err: &store.UnavailableError{}},
+		codeMisconfigured: &jobs.SlotError{Slot: "job (2)", Err: &store.MisconfiguredError{}},
+	} {
+		assert.Equal(t, code, codeOf(a.notPaused(t.Context(), nil, "job", err)))
+	}
 }
 
 func TestPauseOfAnUnknownJob(t *testing.T) {

@@ -31,6 +31,8 @@
 //     do not support them.
 //   - history.go reads records, and run.go describes one run. history_slots.go joins the slots of a job, and
 //     history_overview.go reads many jobs at once.
-//   - operator.go pauses and resumes jobs, and operator_records.go adds the operator's actions to the history.
+//   - slots.go decides which names are the slots of a job.
+//   - operator.go pauses and resumes one name, and operator_slots.go does so for all slots of a job. operator_records.go
+//     adds the operator's actions to the history.
 //   - jobs.go has the rules for a scheduled run that package mutex and the CLI share.
 package jobs

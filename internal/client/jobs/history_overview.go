@@ -38,7 +38,7 @@ func ReadOverview(ctx context.Context, st store.Inspector, prefix string, limit 
 	}
 
 	overview := Overview{ByLock: map[string]History{}, More: unread != ""}
-	further := furtherSlots(byName)
+	further := groupByJob(byName)
 	for _, name := range slices.Sorted(maps.Keys(further)) {
 		if strings.HasPrefix(unread, rowsFrom(name+" ")) { // the rows of all its slots begin like this
 			continue
@@ -93,7 +93,7 @@ func listFrom(
 
 		endedPause := r.Outcome == Paused && r.Took <= r.Age
 		if !endedPause {
-			counted[jobOf(r)] = true
+			counted[r.job()] = true
 		}
 		if limit.Jobs > 0 && len(counted) > limit.Jobs {
 			return byName, row.Name, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -87,15 +88,79 @@ func TestCrashIsNotHiddenByASuccessThatCameBeforeIt(t *testing.T) {
 	})
 }
 
-func TestCrashIsNotDatedByTheRowOfALaterHolder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		crashed := inSlot(1, 2, Running, 0)
-		st := storeWith(t, crashed, inSlot(2, 2, Succeeded, 0))
+func TestCrashLastsUntilASuccessIsKnownToFollowIt(t *testing.T) {
+	crash, beside := inSlot(2, 2, Running, 0), inSlot(1, 2, Succeeded, 0)
+	pause := Run{Name: crash.Name, Outcome: Paused}
+	for name, c := range map[string]struct {
+		runs []Run
+		want string
+	}{
+		"a success that may have come first":    {[]Run{crash, beside}, "sync unfinished!"},
+		"more of them than the history keeps":   {append([]Run{crash}, slices.Repeat([]Run{beside}, 2*Kept)...), "sync unfinished!"},
+		"a success in its slot":                 {[]Run{crash, beside, inSlot(2, 2, Succeeded, 0)}, "sync succeeded"},
+		"a success after its slot was taken":    {[]Run{crash, inSlot(2, 2, Failed, 0), beside}, "sync succeeded"},
+		"a success after its slot was paused":   {[]Run{crash, pause, beside}, "sync succeeded"},
+		"a success before its slot was paused":  {[]Run{crash, beside, pause}, "sync unfinished!"},
+		"a long success that began before that": {[]Run{crash, inSlot(1, 2, Succeeded, time.Hour), inSlot(2, 2, Failed, 0)}, "sync unfinished!"},
+		"a job without slots":                   {[]Run{inSlot(1, 0, Running, 0), inSlot(1, 0, Succeeded, 0)}, "sync succeeded"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { assert.Equal(t, c.want, describe(t, storeWith(t, c.runs...), "", Limit{})) })
+		})
+	}
+}
 
-		time.Sleep(time.Second) // a holder without a record takes the slot after the success
-		_, err := st.Acquire(t.Context(), store.Claim{Name: crashed.Name, Owner: store.NewOwner("web"), TTL: time.Minute})
-		require.NoError(t, err)
+// takeLock gives the lock of a name to its last run.
+func takeLock(t *testing.T, st Store, name string) {
+	t.Helper()
+	history, err := Read(t.Context(), st, name)
+	require.NoError(t, err)
+	_, err = st.Acquire(t.Context(), store.Claim{Name: name, Owner: history[0].Owner, TTL: time.Hour})
+	require.NoError(t, err)
+}
+
+func TestCrashIsDatedByItsOwnRow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		crashed := inSlot(2, 2, Running, 0)
+		st := storeWith(t, crashed)
+		takeLock(t, st, crashed.Name)
+		succeed := func() {
+			run := inSlot(1, 2, Succeeded, 0)
+			run.Owner = store.NewOwner("web")
+			run.Began = time.Now()
+			_, err := st.Acquire(t.Context(), run.claim(time.Hour))
+			require.NoError(t, err)
+		}
+
+		time.Sleep(crashed.TTL - time.Second) // the run may still be alive
+		succeed()
+		time.Sleep(time.Second)
+		assert.Equal(t, "sync unfinished!", describe(t, st, "", Limit{}))
+		succeed()
 		assert.Equal(t, "sync succeeded", describe(t, st, "", Limit{}))
+	})
+}
+
+func TestJobIsRunningWhileAnySlotIs(t *testing.T) {
+	for _, later := range []int{1, 2 * Kept} {
+		synctest.Test(t, func(t *testing.T) {
+			successes := slices.Repeat([]Run{inSlot(1, 2, Succeeded, 0)}, later)
+			st := storeWith(t, append([]Run{inSlot(2, 2, Running, 0)}, successes...)...)
+			takeLock(t, st, "sync (2)")
+			assert.Equal(t, "sync running", describe(t, st, "", Limit{}), later)
+		})
+	}
+}
+
+func TestJobIsPausedIfTheSlotsOfItsRunsAre(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		endedPause := Run{Name: "sync (5)", Slot: 5, Outcome: Paused}
+		st := storeWith(t, inSlot(1, 2, Succeeded, 0), inSlot(1, 0, Succeeded, 0), endedPause)
+		for slot, want := range []string{"sync succeeded", "sync paused"} {
+			_, err := NewOperator(st, time.Second).Pause(t.Context(), Pause{Name: "sync", Instance: "ada", For: time.Hour}.OfSlot(slot+1, 2), nil)
+			require.NoError(t, err)
+			assert.Equal(t, want, describe(t, st, "", Limit{}))
+		}
 	})
 }
 

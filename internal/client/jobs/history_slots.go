@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/aaravsoft/leasehold/internal/client/slotname"
@@ -12,7 +13,7 @@ import (
 type Job struct {
 	Name    string
 	History History // of all slots together
-	Current Run     // the pause if every slot is paused, or else the last run; zero if there is neither
+	Current Run     // the pause if every slot is paused, or else see [History.latest]; it can be zero
 }
 
 // Paused reports whether every slot is paused, so that no run can begin.
@@ -32,63 +33,68 @@ func (j Job) OtherFailure() (Run, bool) {
 }
 
 // ReadSlots returns the combined history of all slots of a semaphore. For a plain job it is the same as [Read].
-func ReadSlots(ctx context.Context, st store.Inspector, name string) (History, error) {
-	first, err := recordsOf(ctx, st, name)
+func ReadSlots(ctx context.Context, st store.Inspector, name string, unwritten ...Run) (History, error) {
+	byName, err := recordsOfSlots(ctx, st, name, unwritten)
+	if err != nil {
+		return nil, err
+	}
+	return settleJob(ctx, st, name, byName)
+}
+
+// recordsOfSlots returns the records of a job, and those of all names that look like its slots.
+func recordsOfSlots(ctx context.Context, st store.Inspector, job string, unwritten []Run) (map[string][]Run, error) {
+	first, err := recordsOf(ctx, st, job)
 	if err != nil {
 		return nil, err
 	}
 
-	byName, err := list(ctx, st, rowsFrom(slotname.SemaphorePrefix(name)), func(slot string) bool {
-		return slotname.Number(name, slot) > 1
+	byName, err := list(ctx, st, rowsFrom(slotname.SemaphorePrefix(job)), func(name string) bool {
+		return slotname.Number(job, name) > 1
 	})
 	if err != nil {
 		return nil, err
 	}
-	byName[name] = first
 
-	slots, err := settleSlots(ctx, st, name, furtherSlots(byName)[name], byName)
-	return joinSlots(name, slots).History, err
+	byName[job] = first
+	for _, r := range unwritten {
+		byName[r.Name] = append(byName[r.Name], r)
+	}
+	return byName, nil
 }
 
-// furtherSlots returns the jobs that have records, each with the names of its slots beyond the first. A name is both a slot
+// settleJob turns the result of recordsOfSlots into the history of the job.
+func settleJob(ctx context.Context, st store.Inspector, job string, byName map[string][]Run) (History, error) {
+	slots, err := settleSlots(ctx, st, job, groupByJob(byName)[job], byName)
+	return joinSlots(job, slots).History, err
+}
+
+// groupByJob returns the jobs that have records, each with the names of its slots beyond the first. A name is both a slot
 // and a job if some of its runs took it as a slot, and others did not.
-func furtherSlots(byName map[string][]Run) map[string][]string {
+func groupByJob(byName map[string][]Run) map[string][]string {
+	// The record of a pause may not state its slot, so the runs in the other slots have to show it.
+	counts := map[string]int{}
+	for _, runs := range byName {
+		for _, r := range runs {
+			job := r.job()
+			counts[job] = max(counts[job], slotCount(job, []Run{r}))
+		}
+	}
+
 	further := map[string][]string{}
 	for name, runs := range byName {
 		parts, _ := slotname.Parse(name)
-		slot := isSlot(parts.Lock, name, byName)
+		slot := isSlot(parts.Lock, name, counts[parts.Lock], runs...)
 		if slot {
 			further[parts.Lock] = append(further[parts.Lock], name)
 		}
 
-		ranOnItsOwn := func(r Run) bool { return r.Outcome != Paused && jobOf(r) == name }
+		ranOnItsOwn := func(r Run) bool { return r.Outcome != Paused && r.job() == name }
 		isJob := !slot || slices.ContainsFunc(runs, ranOnItsOwn)
 		if isJob && further[name] == nil {
 			further[name] = []string{}
 		}
 	}
 	return further
-}
-
-// isSlot reports whether the records say that name is one of the further slots of job. The record of a pause may not
-// state its slot, so it is enough that the job's last run had that many slots.
-func isSlot(job, name string, byName map[string][]Run) bool {
-	number := slotname.Number(job, name)
-	if number <= 1 {
-		return false
-	}
-
-	first, _ := split(byName[job])
-	ofJob := func(r Run) bool { return r.InSlotOf(job) }
-	return number <= first.Slots(job) || slices.ContainsFunc(byName[name], ofJob)
-}
-
-// jobOf returns the name of the job that a run belongs to, according to its record.
-func jobOf(r Run) string {
-	if parts, ok := slotname.Parse(r.Name); ok && r.InSlotOf(parts.Lock) {
-		return parts.Lock
-	}
-	return r.Name
 }
 
 // settleSlots returns the history of each slot of a job.
@@ -111,18 +117,19 @@ func joinSlots(name string, slots map[string]History) Job {
 	var all History
 	for _, h := range slots {
 		for _, r := range h {
-			if r.Outcome == Paused || r.InSlotOf(name) {
+			if r.Outcome == Paused || r.Name == name || r.job() == name {
 				all = append(all, r)
 			}
 		}
 	}
 
-	// Slots run concurrently, so the runs that ended last need not be among those that began last. Keep them too.
+	// Slots run concurrently, so the runs that decide the state of the job need not be among those that began last.
 	h, old := split(all)
 	success, _ := all.Success() // split has sorted all
-	ended, _ := all.endedLast(hasEnded)
+	failure, _ := all.Failure()
+	running, _ := all.running()
 	for _, r := range old {
-		if r.Owner == success.Owner || r.Owner == ended.Owner {
+		if r.Owner == success.Owner || r.Owner == failure.Owner || r.Owner == running.Owner {
 			h = append(h, r)
 		}
 	}
@@ -135,14 +142,17 @@ func joinSlots(name string, slots map[string]History) Job {
 	return Job{Name: name, History: h, Current: current}
 }
 
-// latest returns the newest run if that is still running. Otherwise it returns the run that ended last, which also decides
-// whether the job needs attention.
+// latest returns the run that describes the state of a job: one that is in progress in any slot, or else the one that makes
+// the job need attention, or else the last success.
 func (h History) latest() Run {
-	if newest, _ := h.Last(); newest.Outcome == Running {
-		return newest
+	if running, ok := h.running(); ok {
+		return running
 	}
-	ended, _ := h.endedLast(hasEnded)
-	return ended
+	if failure, ok := h.Failure(); ok {
+		return failure
+	}
+	success, _ := h.Success()
+	return success
 }
 
 // pauseOfAll reports whether every slot that the job's history knows of is paused. It returns the pause that ends first.
@@ -152,11 +162,12 @@ func pauseOfAll(job string, h History, slots map[string]History) (first Run, pau
 	}
 
 	known := []string{job}
-	for n := 2; n <= h.Slots(job); n++ {
+	count := slotCount(job, h)
+	for n := 2; n <= count; n++ {
 		known = append(known, slotname.Semaphore(job, n))
 	}
-	for _, r := range h {
-		known = append(known, r.Name)
+	if _, ran := h.Last(); !ran { // only its pauses show how many slots the job has
+		known = slices.Sorted(maps.Keys(slots))
 	}
 
 	var pauses []Run
