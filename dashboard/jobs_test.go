@@ -98,9 +98,46 @@ func TestJobsAreCountedUpToTheLimit(t *testing.T) {
 		require.NoError(t, err)
 		_, err = st.Acquire(t.Context(), store.Claim{Name: "plain", Owner: store.NewOwner("web1"), TTL: time.Hour})
 		require.NoError(t, err)
-		assert.Regexp(t, `1 held .* an unknown number of jobs need attention .* b done .* y paused .* z ended .* `+
+		assert.Regexp(t, `1 held .* an unknown number of jobs need attention .* plain web1 .* y paused .* b done .* z ended .* `+
 			`Jobs an unknown number did not succeed at least 1 paused These are the 200 most urgent of at least 2000 jobs`, page())
 	})
+}
+
+func TestHeldLockComesBeforeFinishedOnes(t *testing.T) {
+	for name, work := range map[string]func(context.Context) error{"succeeded": succeed, "failed": fail} {
+		t.Run(name, func(t *testing.T) {
+			withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
+				for i := range 210 {
+					_, _ = locks.Once(t.Context(), fmt.Sprint("job", i), time.Hour, work)
+				}
+				require.NoError(t, locks.Pause(t.Context(), "archive", time.Hour, ""))
+				require.NoError(t, locks.Do(t.Context(), "working", func(context.Context) error {
+					assert.Equal(t, "working", rowNames(get(dashboard.Handler(st, dashboard.Config{}), "/").Body.String())[0])
+					return nil
+				}))
+			})
+		})
+	}
+}
+
+func TestPauseWithinAMinimumHoldEndsWithTheHold(t *testing.T) {
+	withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
+		_, err := locks.Once(t.Context(), "job", time.Hour, succeed)
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		require.NoError(t, locks.Pause(t.Context(), "job", 10*time.Minute, ""))
+
+		h := dashboard.Handler(st, dashboard.Config{})
+		for range 2 {
+			assert.Regexp(t, `1 job 1 paused .* job paused web1 until Jan 1, 01:00:00 UTC`, words(get(h, "/")))
+			time.Sleep(30 * time.Minute)
+		}
+	})
+}
+
+func TestSearchIgnoresSpacesAroundAName(t *testing.T) {
+	h := dashboard.Handler(scene{leases: []store.Lease{lease("daily report", "web1", "", 60, 20)}}, dashboard.Config{})
+	assert.Equal(t, []string{"daily report"}, rowNames(get(h, "/?prefix=+daily+report+%09%C2%A0").Body.String()))
 }
 
 func TestJobNeedsAttentionUntilARunHasSucceeded(t *testing.T) {

@@ -4,6 +4,7 @@
 const search = document.querySelector("input");
 const pause = document.getElementById("pause");
 const problem = document.getElementById("problem");
+const frozen = document.getElementById("frozen");
 const locks = document.getElementById("locks");
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
@@ -11,6 +12,7 @@ let paused = false;
 let timer, request;
 let drainedAt = performance.now();
 let readAt = timeOfReading();
+let shownPrefix = search.defaultValue;
 
 // schedule drops the request under way, so that an old response never replaces a newer one.
 function schedule(action, delay) {
@@ -19,15 +21,22 @@ function schedule(action, delay) {
   timer = setTimeout(action, delay);
 }
 
+function wantedPrefix() {
+  return search.value.trim();
+}
+
+// poll also serves a frozen page, until that page has the rows for its search.
 function poll() {
-  if (!paused && !document.hidden) refresh();
+  const settled = paused && readAt !== null && shownPrefix === wantedPrefix();
+  if (!settled && !document.hidden) refresh();
 }
 
 async function refresh() {
   const { signal } = (request = new AbortController());
   const url = new URL(location);
   url.username = url.password = ""; // fetch refuses them; the browser remembers the login
-  if (search.value) url.searchParams.set("prefix", search.value);
+  const prefix = wantedPrefix();
+  if (prefix) url.searchParams.set("prefix", prefix);
   else url.searchParams.delete("prefix");
   if (url.search !== location.search) history.replaceState(null, "", url.search || "?");
 
@@ -38,10 +47,13 @@ async function refresh() {
     copy(page.getElementById("locks"), locks);
     drainedAt = performance.now();
     readAt = timeOfReading();
+    shownPrefix = prefix;
   } else if (readAt !== null) {
+    if (prefix !== shownPrefix) notice.append(searchNotApplied());
     notice.append(ageOfRows());
   }
   copy(notice, problem);
+  showFrozen();
   schedule(poll, 1000);
 }
 
@@ -61,22 +73,43 @@ function timeOfReading() {
   return locks.dataset.age ? Date.now() - Number(locks.dataset.age) : null;
 }
 
-// ageOfRows returns the line of the notice that says how old the last known state is.
-function ageOfRows() {
-  const seconds = Math.floor((Date.now() - readAt) / 1000);
-  const [count, unit] = seconds < 120 ? [seconds, "second"] : [Math.floor(seconds / 60), "minute"];
-
+function searchNotApplied() {
   const line = document.createElement("span");
-  line.id = "age";
-  line.ariaLive = "off"; // or a screen reader would repeat the notice every second
-  line.textContent = `The rows below were read ${new Intl.RelativeTimeFormat("en").format(-count, unit)}.`;
+  line.id = "unapplied";
+  line.textContent = "Your search has not been applied yet.";
   return line;
 }
 
-// tickAge keeps that line true while a request hangs, and while the page is frozen.
+// ageText returns an element whose text says how old the last known state is.
+function ageText(subject) {
+  const seconds = Math.floor((Date.now() - readAt) / 1000);
+  const [count, unit] = seconds < 120 ? [seconds, "second"] : [Math.floor(seconds / 60), "minute"];
+
+  const text = document.createElement("span");
+  text.ariaLive = "off"; // or a screen reader would repeat the notice every second
+  text.textContent = `${subject} were read ${new Intl.RelativeTimeFormat("en").format(-count, unit)}.`;
+  return text;
+}
+
+// ageOfRows returns the last line of the notice of an outage.
+function ageOfRows() {
+  const line = ageText("The rows below");
+  line.id = "age";
+  return line;
+}
+
+// showFrozen updates the notice of a frozen page, or removes it.
+function showFrozen() {
+  const notice = frozen.cloneNode();
+  if (paused && readAt !== null) notice.append("The page is frozen. ", ageText("Its rows"));
+  copy(notice, frozen);
+}
+
+// tickAge keeps both notices true while a request hangs, and while the page is frozen.
 function tickAge() {
   const line = document.getElementById("age");
   if (line) copy(ageOfRows(), line);
+  showFrozen();
 }
 
 // copy makes the node `to` equal to `from`. It keeps all nodes that it can, and with them focus and selected text.
@@ -85,6 +118,9 @@ function copy(from, to) {
   if (from.nodeType !== Node.ELEMENT_NODE) {
     to.nodeValue = from.nodeValue;
     return;
+  }
+  for (const name of to.getAttributeNames()) {
+    if (!from.hasAttribute(name)) to.removeAttribute(name);
   }
   for (const { name, value } of from.attributes) to.setAttribute(name, value);
   const kind = (node) => node.nodeName + (node.dataset?.name ?? "");
@@ -115,6 +151,7 @@ pause.hidden = false;
 pause.addEventListener("click", () => {
   paused = pause.classList.toggle("frozen");
   pause.textContent = paused ? "Resume" : "Freeze";
+  showFrozen();
   schedule(poll, 0);
 });
 search.addEventListener("input", () => schedule(refresh, 200));

@@ -133,12 +133,16 @@ func lockRank(l lock) int {
 		return 1
 	case l.awaited():
 		return 2
-	case l.State == failed:
+	case l.State == held: // the locks below belong to jobs, which also have rows in the table of jobs
 		return 3
-	case l.State != expired:
+	case l.State == failed:
 		return 4
+	case l.State == paused:
+		return 5
+	case l.State == done:
+		return 6
 	}
-	return 5
+	return 7
 }
 
 // jobRank returns a lower number for a more urgent job.
