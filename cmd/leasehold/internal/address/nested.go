@@ -164,5 +164,13 @@ func (s *Settings) checkNested() error {
 		return errorf(`the enclosing run has --schema or --table, which this call does not inherit: ` +
 			`repeat them, or pass --table "" for the default table`)
 	}
+
+	// PostgreSQL's store refuses a search_path unless the table is named. The run has done that, so a call that means the
+	// default table does not have to.
+	runNamesTable := outer.Schema.Value != "" || outer.Table.Value != ""
+	meansDefault := s.schema == "" && s.table == ""
+	if runNamesTable && meansDefault && s.Server() == drivers.Postgres {
+		s.schema = dsn.Postgres.DefaultSchema
+	}
 	return nil
 }
