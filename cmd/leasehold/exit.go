@@ -81,11 +81,12 @@ func (a *app) brief(err error) string {
 	if down, ok := errors.AsType[*store.UnavailableError](err); ok && errors.Is(down, mutex.ErrNotConfirmed) {
 		return down.Err.Error() + `; "leasehold doctor" checks each replica`
 	}
-	if errors.Is(err, mutex.ErrNotConfirmed) && said != "" {
-		return err.Error() // it names the replica
-	}
 
 	if wrong, ok := errors.AsType[*store.MisconfiguredError](err); ok {
+		if errors.Is(err, mutex.ErrNotConfirmed) && wrong.Err != nil {
+			return err.Error() // it names the replica whose connection or statement has failed
+		}
+
 		text := wrong.Remedy
 		if said != "" {
 			text += " (" + said + ")"
