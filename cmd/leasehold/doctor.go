@@ -32,7 +32,7 @@ such as a split brain, or if the server could be a replica.
 The exit code is 78 if there is a problem, and otherwise 0. If doctor has not
 tried the locks, or has run out of time, the exit code can still be 0, but the
 last line says that locks were not tried or are not proven.`,
-		Example: `  leasehold doctor --store 'sqlserver://app@db.example.com?database=app'
+		Example: `  leasehold doctor --store 'sqlserver://app@db?database=app&encrypt=true'
   leasehold doctor --json | jq -r 'select(.state != "ok") | .remedy'`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.doctor(cmd.Context(), asJSON, readOnly) },

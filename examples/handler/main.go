@@ -8,7 +8,7 @@
 // The accounts and their locks are kept in the SQLite file accounts.db. To run instances on several machines, pass the
 // connection string of a server:
 //
-//	go run ./examples/handler -db 'sqlserver://USER:PASSWORD@HOST?database=NAME'
+//	go run ./examples/handler -db 'sqlserver://USER:PASSWORD@HOST?database=NAME&encrypt=true'
 //	go run ./examples/handler -db postgres://USER:PASSWORD@HOST/DATABASE
 //	go run ./examples/handler -db mysql://USER:PASSWORD@HOST/DATABASE
 package main
