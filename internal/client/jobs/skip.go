@@ -1,0 +1,215 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/aaravsoft/leasehold/internal/client/humanize"
+	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
+	"github.com/aaravsoft/leasehold/internal/protocol/handle"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// A Reason says why a start of a job does not run.
+type Reason int
+
+// The reasons. Only SkipTaken is routine. After any other, it is possible that no instance does the work of the tick.
+const (
+	SkipTaken       Reason = iota + 1 // another run is working on this tick, or has done so
+	SkipCrashed                       // the run that has taken this tick no longer renews its lock
+	SkipOverdue                       // a run of an earlier tick is still working
+	SkipEarlierHold                   // a run of an earlier tick has ended, but its minimum hold has not
+	SkipOperator                      // the job is paused, or an operator has broken its lock
+	SkipHandle                        // the lock is detached or borrowed
+	SkipOtherWork                     // nothing shows that the holder of the name does the job's work
+	SkipTooLate                       // the tick is over
+)
+
+// Skip is the decision about a start that did not get its lock.
+type Skip struct {
+	Reason Reason
+	Held   *store.HeldError // who has the job's name or its tick; nil for SkipTooLate
+
+	Run      Run // the holder's run, if Recorded is set
+	Recorded bool
+
+	scheduled bool
+}
+
+// Routine reports whether the skip needs no message, because another run does the work of the tick.
+func (s Skip) Routine() bool { return s.Reason == SkipTaken }
+
+// Why returns what a message should add to the text of the refusal. It returns "" if that text says enough.
+func (s Skip) Why() string {
+	switch s.Reason {
+	case SkipCrashed:
+		return Crashed
+	case SkipOverdue:
+		if s.scheduled {
+			return "the previous run is still working, so this tick is skipped"
+		}
+		return "the previous run is still working after its minimum hold, so this tick is skipped"
+	case SkipEarlierHold:
+		return "the minimum hold of an earlier run is still in force, so this tick is skipped"
+	case SkipHandle:
+		return "the lock belongs to a handle, so this tick may not run on any instance"
+	case SkipOtherWork:
+		return "neither its row nor the history shows a run of this job, so this tick may not run on any instance"
+	default:
+		return ""
+	}
+}
+
+// A Start is one try of an instance to run a job, in Go or with the CLI. The job has a schedule, a minimum hold or both.
+type Start struct {
+	Scheduled bool // the job has a schedule
+	MinHold   time.Duration
+	TTL       time.Duration
+	Slots     int // the size of the job's semaphore, or zero
+
+	// RunOf looks in the history for the run that wrote a row of the job's lock.
+	RunOf func(ctx context.Context, row store.Lease) (Run, bool)
+
+	// Thorough makes [Start.Explain] read the history even if the row leaves no doubt. A message can then say how the run
+	// has ended, and a crash is noticed after the run's own TTL if that is shorter.
+	Thorough bool
+}
+
+// Explain decides why a start did not get its lock. err is the error of Lock. The result is false if err is not a refusal.
+//
+// Explain reads the history only if the row leaves a doubt, so a routine skip normally costs no further request.
+func (s Start) Explain(ctx context.Context, err error) (Skip, bool) {
+	if _, late := errors.AsType[*TickOverError](err); late {
+		return Skip{Reason: SkipTooLate}, true
+	}
+	held, refused := errors.AsType[*store.HeldError](err)
+	if !refused {
+		return Skip{}, false
+	}
+
+	// With a schedule, only the tick's row proves that a run has begun. Without one, a minimum hold does.
+	_, proven := errors.AsType[*TickTakenError](err)
+	if !s.Scheduled {
+		proven = ShowsHold(held, s.MinHold)
+	}
+
+	skip := Skip{Held: held, Reason: s.reasonInRow(held, proven), scheduled: s.Scheduled}
+	if skip.Reason != 0 {
+		if s.Thorough && !held.Paused() {
+			skip.Run, skip.Recorded = s.RunOf(ctx, held.Lease)
+		}
+		if skip.Routine() && !held.Done() && skip.Run.Outcome == Unfinished {
+			skip.Reason = SkipCrashed
+		}
+		return skip, true
+	}
+
+	// The holder may be a live run with a shorter minimum hold or a longer TTL, as during a deploy that changes them. Only
+	// the history can show that, so give the holder time to record its run, and then look for the record.
+	backoff.Sleep(ctx, RecordDue(held))
+	skip.Run, skip.Recorded = s.RunOf(ctx, held.Lease)
+	skip.Reason = s.reasonInHistory(skip, proven)
+	return skip, true
+}
+
+// reasonInRow returns the reason that a refusal shows by itself, or zero if the history has to decide. proven says whether
+// the holder is known to be a run of the job.
+func (s Start) reasonInRow(held *store.HeldError, proven bool) Reason {
+	// The instances of one tick start within one minimum hold, so a run that began before that was for another tick.
+	earlierTick := !s.Scheduled && s.MinHold > 0 && humanize.Since(held.Lease, held.Lease.Acquired) >= s.MinHold
+
+	switch {
+	case byOperator(held):
+		return SkipOperator
+	case handle.KindOf(held.Lease.Owner).HasHandle():
+		return SkipHandle
+	case held.Done() && (earlierTick || !proven):
+		return SkipEarlierHold
+	case earlierTick && !held.Reserved && s.Slots <= 1: // one long run does not keep the other slots from running
+		return SkipOverdue
+	case proven && !Unrenewed(held, s.TTL):
+		return SkipTaken
+	}
+	return 0
+}
+
+// reasonInHistory returns the reason for a skip whose Run has been looked up.
+func (s Start) reasonInHistory(skip Skip, proven bool) Reason {
+	alive := skip.Recorded && skip.Run.Outcome != Unfinished
+	switch {
+	case s.Scheduled && !proven && skip.Run.Outcome == Running:
+		return SkipOverdue
+	case s.Scheduled && !proven:
+		return SkipOtherWork
+	case alive:
+		return SkipTaken
+	case skip.Recorded, proven:
+		return SkipCrashed
+	}
+	return SkipOtherWork
+}
+
+func byOperator(held *store.HeldError) bool {
+	return held.Paused() || IsPausing(held) || store.IsBroken(held.Lease.Owner)
+}
+
+// MayTakeTick reports whether the holder of a job's name may be another start that has yet to write the row of its tick.
+// within is how long that write can take.
+func MayTakeTick(held *store.HeldError, within time.Duration) bool {
+	return !held.Done() && !byOperator(held) && humanize.Since(held.Lease, held.Lease.Acquired) < within
+}
+
+// TakenByHold returns a [*TickTakenError] if a run with a minimum hold has acquired the job's name since the tick was due,
+// and nil otherwise. While a fleet moves to a schedule, that is how its old instances take a tick.
+func (t Tick) TakenByHold(held *store.HeldError, minHold time.Duration, now time.Time) error {
+	began := now.Add(-humanize.Since(held.Lease, held.Lease.Acquired))
+	forThisTick := t.At.Sub(began) <= t.leeway()
+	if minHold <= 0 || !forThisTick || byOperator(held) || !ShowsHold(held, minHold) {
+		return nil
+	}
+	return &TickTakenError{Tick: t, Run: strings.TrimPrefix(held.Lease.Owner, store.Finished+"/"), Held: held}
+}
+
+// TickTakenError is the error of a start whose tick another run has taken.
+type TickTakenError struct {
+	Tick Tick
+	Run  string           // the owner ID with which that run has held the job's lock
+	Held *store.HeldError // has the job's name and the run's owner ID, with the times of the row that proves it
+}
+
+// TakenBy returns the error for a start of a job that has found the row of its tick.
+func (t Tick) TakenBy(job string, row store.Lease) *TickTakenError {
+	run := cmp.Or(ParseTick(row).Run, row.Owner)
+	shown := store.Lease{
+		Name:     job,
+		Owner:    run,
+		Acquired: row.Acquired,
+		Renewed:  row.Renewed,
+		Expires:  row.Expires,
+		Left:     row.Left,
+	}
+	if store.IsFinished(row.Owner) {
+		shown.Owner = store.FinishedOwner(run)
+	}
+	return &TickTakenError{Tick: t, Run: run, Held: &store.HeldError{Lease: shown}}
+}
+
+func (e *TickTakenError) Error() string {
+	return fmt.Sprintf("the tick of %v was taken by %s", e.Tick, e.Run)
+}
+
+func (e *TickTakenError) Unwrap() error { return e.Held }
+
+// TickOverError is the error of a start that is too late for its tick; see [Tick.Over]. It matches [store.ErrHeld].
+type TickOverError struct{ Tick Tick }
+
+func (e *TickOverError) Error() string {
+	return fmt.Sprintf("the tick of %v is skipped, because it is too long ago to tell whether it has run; "+
+		"the next tick is at %s", e.Tick, TickTime(e.Tick.Next))
+}
+
+func (e *TickOverError) Unwrap() error { return store.ErrHeld }

@@ -1,0 +1,128 @@
+package jobs
+
+import (
+	"errors"
+	"time"
+
+	"github.com/aaravsoft/leasehold/internal/protocol/limits"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// A Tick is one scheduled time of a job. A start belongs to the tick from At until shortly before Next.
+type Tick struct {
+	At   time.Time
+	Next time.Time // the scheduled time after At
+}
+
+const (
+	maxEarly = time.Minute // how early a scheduler may start a tick
+	maxGrace = 5 * time.Minute
+
+	// A tick's row outlasts the tick by one more interval, within these bounds. An instance whose clock is behind still
+	// starts the tick during that time.
+	minOutlast = 2 * maxGrace
+	maxOutlast = 24 * time.Hour
+
+	// longestInterval limits the search for a past tick. February 29 can be eight years from the previous one.
+	longestInterval = 9 * 366 * 24 * time.Hour
+)
+
+// TickAt returns the tick to which a start at now belongs. That is the latest tick that is due, or the next one if the
+// start is only slightly early. next returns the first scheduled time after its argument.
+//
+// The error says what is wrong with the schedule, and has no class.
+func TickAt(next func(time.Time) time.Time, now time.Time) (Tick, error) {
+	now = now.Round(0) // a schedule refers to the wall clock, so drop the monotonic reading
+	upcoming := next(now)
+	if !upcoming.After(now) {
+		return Tick{}, errors.New("it is never due again")
+	}
+	if !next(upcoming.Add(-time.Nanosecond)).Equal(upcoming) {
+		return Tick{}, errors.New("it is an interval without fixed times, so instances cannot agree on its ticks")
+	}
+
+	latest, err := latestDue(next, now)
+	if err != nil {
+		return Tick{}, err
+	}
+
+	current := Tick{At: latest, Next: upcoming}
+	if upcoming.Sub(now) > current.leeway() {
+		return current, nil
+	}
+
+	following := Tick{At: upcoming, Next: next(upcoming)}
+	if following.interval() <= 0 {
+		return Tick{}, errors.New("it is never due again after its next tick")
+	}
+	return following, nil
+}
+
+// latestDue returns the last scheduled time that is not after now. A schedule can only look forward, so latestDue steps
+// back until it has passed a tick, and then bisects.
+func latestDue(next func(time.Time) time.Time, now time.Time) (time.Time, error) {
+	dueSince := func(t time.Time) bool { return !next(t).After(now) }
+
+	back := time.Second
+	for !dueSince(now.Add(-back)) {
+		if back > longestInterval {
+			return time.Time{}, errors.New("it has never been due yet")
+		}
+		back *= 2
+	}
+
+	// A tick has been due since before, and none since after.
+	before, after := now.Add(-back), now
+	for after.Sub(before) > time.Nanosecond && dueSince(next(before)) {
+		middle := before.Add(after.Sub(before) / 2)
+		if dueSince(middle) {
+			before = middle
+		} else {
+			after = middle
+		}
+	}
+
+	latest := next(before)
+	if !latest.After(before) || dueSince(latest) {
+		return time.Time{}, errors.New("its Next method does not return the first scheduled time after its argument")
+	}
+	return latest, nil
+}
+
+func (t Tick) interval() time.Duration { return t.Next.Sub(t.At) }
+
+// leeway returns how early a start may be.
+func (t Tick) leeway() time.Duration { return min(maxEarly, t.interval()/4) }
+
+// String returns the scheduled time for a message, in the zone of the schedule.
+func (t Tick) String() string { return TickTime(t.At) }
+
+// TickTime formats a scheduled time for a message.
+func TickTime(at time.Time) string { return at.Format(time.RFC3339) }
+
+// StoreWait returns how long a start waits for a store that is unavailable. minHold is zero unless the job also has a
+// minimum hold, on which instances without the schedule rely.
+func (t Tick) StoreWait(minHold time.Duration) time.Duration {
+	if minHold > 0 {
+		return StoreWait(min(minHold, t.interval()))
+	}
+	return StoreWait(t.interval())
+}
+
+// Hold returns the minimum hold of the tick's row if that row is written at now. The tick must not be [Tick.Over].
+func (t Tick) Hold(now time.Time) time.Duration {
+	outlast := min(max(t.interval(), minOutlast), maxOutlast)
+	kept := min(t.interval()+outlast, store.MaxHold)
+	late := max(now.Sub(t.At), 0)
+	return limits.WholeMillis(kept - late)
+}
+
+// Over reports whether it is too late to begin the tick. That is the case soon after the next tick, which only a start
+// that has waited or was frozen can meet, and shortly before the longest minimum hold would end.
+//
+// A row of this tick lasts at least five minutes longer. So a start that is granted the row before the tick is over knows
+// that no run has had the tick, unless their clocks differ by more than that.
+func (t Tick) Over(now time.Time) bool {
+	grace := min(max(t.interval(), time.Minute)/2, maxGrace)
+	return now.Sub(t.At) > min(t.interval()+grace, store.MaxHold-maxGrace)
+}
