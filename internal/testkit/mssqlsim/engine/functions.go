@@ -67,6 +67,8 @@ func onValue(typ value.Type, arg operand, f func(e *env, v any) (any, error)) op
 var stringFunctions = map[string]function{
 	"DATALENGTH": {1, 1, dataLength},
 	"CHARINDEX":  {2, 2, charIndex},
+	"NCHAR":      {1, 1, nChar},
+	"REPLACE":    {3, 3, replace},
 }
 
 // dataLength compiles DATALENGTH of a string.
@@ -95,6 +97,45 @@ func charIndex(_ *compiler, args []operand) (operand, error) {
 		}
 		return int64(value.Units(before) + 1), nil
 	}), nil
+}
+
+// nChar compiles NCHAR of a code point below the surrogates, which is the same in every collation.
+func nChar(c *compiler, args []operand) (operand, error) {
+	result := onValue(value.Type{Kind: value.NVarChar, Size: 1}, args[0], func(_ *env, v any) (any, error) {
+		code, ok := v.(int64)
+		if !ok || code < 0 || code >= 0xD800 {
+			return nil, sqlerr.Unsupported("NCHAR(%v)", v)
+		}
+		return string(rune(code)), nil
+	})
+	result.label = label{rank: coercible, collation: c.session.node.collation}
+	return result, nil
+}
+
+// replace compiles REPLACE. The collation must be binary.
+func replace(_ *compiler, args []operand) (operand, error) {
+	l, err := labels("replace", &args[0], &args[1])
+	allStrings := args[0].typ.IsString() && args[1].typ.IsString() && args[2].typ.IsString()
+	if err != nil || !allStrings || !strings.HasSuffix(l.collation.Name, "_BIN2") {
+		return operand{}, sqlerr.Unsupported("this REPLACE")
+	}
+
+	result := onValue(value.Type{Kind: value.NVarChar, Size: 4000}, args[0], func(e *env, v any) (any, error) {
+		pattern, err := args[1].eval(e)
+		if err != nil || pattern == nil {
+			return nil, err
+		}
+		replacement, err := args[2].eval(e)
+		if err != nil || replacement == nil {
+			return nil, err
+		}
+		if pattern == "" {
+			return v, nil
+		}
+		return strings.ReplaceAll(v.(string), pattern.(string), replacement.(string)), nil
+	})
+	result.label = l
+	return result, nil
 }
 
 // split reads a name of one or two parts, as in OBJECT_ID.
