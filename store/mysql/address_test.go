@@ -125,7 +125,7 @@ func TestAddressIsRefusedWithoutItsPassword(t *testing.T) {
 func TestVariablesOfTheServerAreOnlyNamed(t *testing.T) {
 	for _, variable := range []string{
 		"sql_mode=TRADITIONAL", "SQL_MODE=%27ANSI%2CSTRICT_ALL_TABLES%27", "sessionVariables=sql_mode=ANSI", "time_zone=UTC",
-		"wait_timeout=30", "idle_transaction_timeout=30", "autocommit=1", "allowAllFiles=true", "transaction_isolation=SERIALIZABLE",
+		"lock_wait_timeout=30", "autocommit=1", "allowAllFiles=true", "transaction_isolation=SERIALIZABLE",
 	} {
 		for _, server := range []string{"mysql://app@db/shop?", "app:pw@tcp(db)/shop?"} {
 			a, err := parseAddress(server+variable, "", nil)
@@ -136,6 +136,14 @@ func TestVariablesOfTheServerAreOnlyNamed(t *testing.T) {
 	}
 	_, err := parseAddress("mysql://app@db/shop?sql-mode=REQUIRED", "", nil)
 	assert.ErrorContains(t, err, "does not take the encryption", "that is a typing error")
+}
+
+func TestTimeoutsThatTheManualAsksForCauseNoWarning(t *testing.T) {
+	for _, server := range []string{"mysql://app@db/shop?", "app:pw@tcp(db)/shop?"} {
+		a, err := parseAddress(server+"wait_timeout=30&idle_transaction_timeout=30", "", nil)
+		require.NoError(t, err)
+		assert.Empty(t, a.Warnings, server)
+	}
 }
 
 func TestCheckWithoutAnAuthorityIsWarnedOf(t *testing.T) {
