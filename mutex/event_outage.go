@@ -31,6 +31,7 @@ type outageWatch struct {
 
 	warnedAt    time.Time // when the last warning was logged
 	logRecovery bool      // a warning has been logged, so the recovery must be logged too
+	blockedName string    // if that warning was only about the row of one name, that name
 }
 
 // record records the result of a request that was not canceled.
@@ -53,10 +54,11 @@ func (w *outageWatch) record(name string, sent time.Time, kind ownership.Kind, e
 	}
 }
 
-// responded follows a grant or a refusal. It logs the end of an outage, unless other names are still stalled.
+// responded follows a grant or a refusal. It logs the end of an outage, unless other names are still stalled. A
+// blocked row has not recovered just because other names are granted.
 func (w *outageWatch) responded() {
 	w.failures = 0
-	if w.logRecovery && !w.stalls.ongoing() {
+	if w.logRecovery && !w.stalls.ongoing() && !w.stalls.has(w.blockedName) {
 		w.logRecovery = false
 		log := w.client.cfg.Logger
 		w.client.events.call(func() { log.Info("leasehold: locks can be taken again") })
@@ -84,12 +86,15 @@ func (w *outageWatch) failed(name string, sent time.Time, err error) {
 func (w *outageWatch) blocked(name string, err error) {
 	w.lastErr = err
 	lasted := w.stalls.add(name, time.Now())
-	if lasted < maxStall {
-		return
-	}
-
-	w.warn(name, err) // even for a single row, because the error can name the session that has to be ended
-	if !w.stalls.onlyItsRow(w.renewedAt()) {
+	onlyItsRow := w.stalls.onlyItsRow(w.renewedAt())
+	switch {
+	case onlyItsRow && max(lasted, w.stalls.ofLatestName()) >= maxStall:
+		// That is no outage for the metrics, but the error can name the session that has to be ended.
+		if w.warn(name, err) {
+			w.blockedName = name
+		}
+	case lasted >= maxStall:
+		w.warn(name, err)
 		w.client.traceFailure(Event{Name: name, Err: err})
 	}
 }
@@ -114,15 +119,16 @@ func (w *outageWatch) renewedAt() time.Time { return time.Unix(0, w.client.renew
 
 const unresponsive = "the database does not respond, or another session blocks the requests (run leasehold doctor)"
 
-// warn logs the outage, at most once every warnEvery.
-func (w *outageWatch) warn(name string, err error) {
+// warn logs the outage, at most once every warnEvery. It reports whether it has done so.
+func (w *outageWatch) warn(name string, err error) bool {
 	log := w.client.cfg.Logger
 	if log == nil || time.Since(w.warnedAt) < warnEvery {
-		return
+		return false
 	}
 
 	w.warnedAt = time.Now()
 	w.logRecovery = true
+	w.blockedName = ""
 	w.client.events.call(func() {
 		text := err.Error()
 		if errors.Is(err, store.ErrLimit) {
@@ -130,6 +136,7 @@ func (w *outageWatch) warn(name string, err error) {
 		}
 		log.Warn("leasehold: locks cannot be taken", "name", name, "err", text)
 	})
+	return true
 }
 
 // stallError describes a canceled request to the log and the tracer. No caller of Lock gets it.

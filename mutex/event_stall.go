@@ -76,6 +76,14 @@ func (s *stalls) ongoing() bool {
 	return !last.overtaken && time.Since(last.latest) < maxStallGap
 }
 
+// has reports whether the latest request for a name has stalled.
+func (s *stalls) has(name string) bool {
+	return slices.ContainsFunc(s.names, func(n stalledName) bool { return n.name == name })
+}
+
+// ofLatestName returns how long the name that was just added has been stalling, whatever has happened to other names.
+func (s *stalls) ofLatestName() time.Duration { return time.Since(s.names[len(s.names)-1].first) }
+
 // onlyItsRow reports whether the store has served other names while the name that was just added kept stalling. In a quiet
 // service, the retries for a blocked row outnumber the grants, so they would look like an outage in the metrics.
 //

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
@@ -248,6 +249,39 @@ func TestOneBlockedRowIsCountedOnlyIfNothingElseWorks(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestBlockedStandbyIsLoggedWhileOtherNamesAreGranted(t *testing.T) {
+	bubble(t, "a frozen leader blocks the row", func(t *testing.T) {
+		w := newWatched(t)
+		w.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Name: "scheduler", Fail: busyFault.Fail})
+		var standby sync.WaitGroup
+		standby.Go(func() { assert.NoError(t, w.locks.Do(t.Context(), "scheduler", workFor(0), WithStandby())) })
+		serveFor := func(d time.Duration) {
+			for range d / time.Second {
+				require.NoError(t, lockBriefly(t.Context(), w, "order"))
+				time.Sleep(time.Second)
+			}
+		}
+
+		serveFor(4 * time.Second)
+		require.NotRegexp(t, "locks can", w.lines(), "a slow commit lasts as long")
+
+		serveFor(30 * time.Second)
+		require.Len(t, w.lines(), 1)
+		require.Regexp(t, `WARN .*locks cannot be taken" name=scheduler .*lock timeout`, w.lines()[0])
+
+		serveFor(time.Minute)
+		require.Len(t, w.lines(), 2)
+		require.NotRegexp(t, "taken again", w.lines())
+		require.Zero(t, w.counted(), "one row is no outage")
+
+		w.repair()
+		standby.Wait()
+		synctest.Wait()
+		require.Len(t, w.lines(), 3)
+		require.Contains(t, w.lines()[2], "locks can be taken again")
+	})
 }
 
 func TestSeveralBlockedRowsAreNotCountedBesideGrants(t *testing.T) {
