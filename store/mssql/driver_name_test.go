@@ -1,6 +1,7 @@
 package mssql_test
 
 import (
+	"context"
 	"database/sql"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/simtest"
+	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -38,4 +40,22 @@ func TestGrantNamesTheWrongDriverName(t *testing.T) {
 	defer s.Close()
 
 	require.ErrorContains(t, s.Grant(t.Context(), "app"), `the driver name "sqlserver"`)
+}
+
+func TestFencesWorkUnderTheOldDriverName(t *testing.T) {
+	t.Parallel()
+	sim := simtest.Run(t, mssqlsim.Options{})
+	st, err := mssql.Open(sim.DSN(), mssql.Config{})
+	require.NoError(t, err)
+	defer st.Close()
+	require.NoError(t, st.EnsureSchema(t.Context()))
+	db, err := sql.Open("mssql", sim.DSN())
+	require.NoError(t, err)
+	defer db.Close()
+
+	locks := client(t, st, mutex.Config{})
+	all, err := locks.LockAll(t.Context(), []string{"a?", `b"`})
+	require.NoError(t, err)
+	defer all.Unlock()
+	require.NoError(t, locks.DoTx(all.Context(), db, "order", func(context.Context, *sql.Tx) error { return nil }))
 }

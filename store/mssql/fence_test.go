@@ -3,12 +3,17 @@ package mssql_test
 import (
 	"context"
 	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -107,6 +112,8 @@ func fenceCases(t *testing.T, s *mssql.Store, db *sql.DB, elapse func(time.Durat
 		require.NoError(t, tx.Rollback())
 	})
 
+	t.Run("a lock with several rows", func(t *testing.T) { severalRowsCases(t, s, db) })
+
 	t.Run("transactions that cannot be used", func(t *testing.T) {
 		bad := claim("bad", time.Minute)
 		c := grant(t, s, bad)
@@ -125,6 +132,62 @@ func fenceCases(t *testing.T, s *mssql.Store, db *sql.DB, elapse func(time.Durat
 		require.ErrorIs(t, s.Fence(t.Context(), db, c), store.ErrInvalid)
 		require.NoError(t, release(t, s, bad).Err)
 	})
+}
+
+// severalRowsCases checks the batch that fences a LockAll.
+func severalRowsCases(t *testing.T, s *mssql.Store, db *sql.DB) {
+	fenceAll := dialect.Of(s).FenceAll
+	var held []store.Lease
+	for _, name := range []string{"first", `a "quote"`, `back\slash`, "<&> '%_[", "ä€😀", "Last", strings.Repeat("界", 200)} {
+		c := claim(name, time.Hour)
+		c.Owner += `"\é`
+		held = append(held, grant(t, s, c))
+	}
+	neighbor := grant(t, s, claim("a quote", time.Hour))
+
+	isLocked := func(l store.Lease) bool {
+		const touch = "SET LOCK_TIMEOUT 20; UPDATE %s SET Metadata = Metadata WHERE LeaseName = @p1"
+		_, err := db.ExecContext(t.Context(), fmt.Sprintf(touch, mssql.TableOf(s)), l.Name)
+		if err != nil {
+			require.Regexp(t, "(?i)lock (request )?time ?out", err.Error())
+		}
+		return err != nil
+	}
+
+	tx := begin(t, db, sql.LevelReadCommitted)
+	require.NoError(t, fenceAll(t.Context(), struct{ *sql.Tx }{tx}, held))
+	for _, l := range held {
+		assert.True(t, isLocked(l), l.Name)
+	}
+	assert.False(t, isLocked(neighbor))
+
+	for _, i := range []int{0, len(held) / 2, len(held) - 1} {
+		for _, change := range []func(*store.Lease){
+			func(l *store.Lease) { l.Name = "missing" },
+			func(l *store.Lease) { l.Owner = strings.ToUpper(l.Owner) },
+			func(l *store.Lease) { l.Owner += " " },
+			func(l *store.Lease) { l.Acquired = l.Acquired.Add(time.Microsecond) },
+		} {
+			grants := slices.Clone(held)
+			change(&grants[i])
+			assert.ErrorIs(t, fenceAll(t.Context(), tx, grants), dialect.ErrNotAll, "%+v", grants[i])
+		}
+	}
+	require.NoError(t, tx.Rollback())
+
+	tx = begin(t, db, sql.LevelSnapshot)
+	require.ErrorIs(t, fenceAll(t.Context(), tx, held), store.ErrInvalid)
+	require.NoError(t, tx.Rollback())
+
+	tx = begin(t, db, sql.LevelReadCommitted)
+	_, err := tx.ExecContext(t.Context(), "ROLLBACK TRANSACTION")
+	require.NoError(t, err)
+	require.ErrorIs(t, fenceAll(t.Context(), tx, held), store.ErrInvalid)
+	_ = tx.Rollback()
+
+	for _, l := range append(held, neighbor) {
+		require.NoError(t, release(t, s, store.Claim{Name: l.Name, Owner: l.Owner}).Err)
+	}
 }
 
 // TestFenceOnAFullPool fences a lost lease in the transaction that uses the last connection of the application's pool.

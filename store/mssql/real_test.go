@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
 	"github.com/aaravsoft/leasehold/internal/testkit/isolation"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/engine"
 	"github.com/aaravsoft/leasehold/internal/testkit/proxy"
@@ -78,6 +79,16 @@ func TestRealServer(t *testing.T) {
 		before := options()
 		require.NoError(t, s.Fence(t.Context(), tx, grant(t, s, claim("settings", time.Minute))))
 		require.Equal(t, before, options(), "the session's settings are the application's")
+	})
+
+	t.Run("a fence skips no row under SET ROWCOUNT", func(t *testing.T) {
+		s := onNewTable(t, db, dsn, mssql.Config{})
+		grants := []store.Lease{grant(t, s, claim("held", time.Minute)), {Name: "missing", Owner: "web/1"}}
+		tx := begin(t, db, sql.LevelReadCommitted)
+		defer tx.Rollback()
+		_, err := tx.ExecContext(t.Context(), "SET ROWCOUNT 1") // the pool resets the session
+		require.NoError(t, err)
+		require.ErrorIs(t, dialect.Of(s).FenceAll(t.Context(), tx, grants), dialect.ErrNotAll)
 	})
 
 	t.Run("ways to connect", func(t *testing.T) {

@@ -69,10 +69,11 @@ WHERE user = (
 // problem, or if the server could be a replica.
 func (s *Store) Diagnose(ctx context.Context) []store.Finding {
 	trial := doctor.Target{
-		Store:  diagnosed{s}, // its Renew has no fallback that would hide a refused batch
-		InTx:   s.pool.InTx,
-		Behind: s.server.Behind,
-		Began:  time.Now(),
+		Store:    diagnosed{s}, // its Renew has no fallback that would hide a refused batch
+		InTx:     s.pool.InTx,
+		FenceAll: s.fenceAll,
+		Behind:   s.server.Behind,
+		Began:    time.Now(),
 	}
 	return s.server.Diagnose(ctx, diagnosed{s}, server.Checks{Role: s.diagnoseRole, Trial: trial.Run})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 	"github.com/aaravsoft/leasehold/mutex"
@@ -34,6 +35,8 @@ func TestFenceNeverKeepsAPlanThatScansTheTable(t *testing.T) {
 			fillAndVacuum(t, dsn, table, test.live, test.dead)
 			grant, err := s.Acquire(t.Context(), claim("job", time.Hour))
 			require.NoError(t, err)
+			second, err := s.Acquire(t.Context(), claim("report", time.Hour))
+			require.NoError(t, err)
 
 			for _, mode := range []string{"auto", "force_generic_plan", "force_custom_plan"} {
 				t.Run(mode, func(t *testing.T) {
@@ -47,13 +50,14 @@ func TestFenceNeverKeepsAPlanThatScansTheTable(t *testing.T) {
 					const fences = 10 // the server decides on its plan after five
 					for range fences {
 						require.NoError(t, s.Fence(ctx, tx, grant))
+						require.NoError(t, dialect.Of(s).FenceAll(ctx, tx, []store.Lease{grant, second}))
 					}
 
 					var scans, fetched int
 					const counters = "SELECT seq_scan, idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relid = $1::text::regclass"
 					require.NoError(t, tx.QueryRow(ctx, counters, table).Scan(&scans, &fetched))
 					assert.Zero(t, scans)
-					assert.Equal(t, fences, fetched)
+					assert.Equal(t, (1+2)*fences, fetched)
 				})
 			}
 		})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
+	"github.com/aaravsoft/leasehold/store"
 )
 
 // UnlockedAdvice ends the error of a call that uses a guard, or its context, after that guard was unlocked.
@@ -82,6 +83,10 @@ type Client struct {
 type Shared struct {
 	// Client is set before a caller gets the guard. It is nil if the application has created the guard itself.
 	Client *Client
+
+	// Lease is the grant's row as the store has returned it, for [dialect.Rules.FenceAll]. It is set before a caller gets the
+	// guard, and may be nil unless the guard can become a part of a composite lock.
+	Lease *store.Lease
 
 	// Semaphore is the name of the semaphore if the grant is one of its slots. It is set before a caller gets the guard.
 	Semaphore string

@@ -5,6 +5,7 @@ package dialect
 import (
 	"context"
 	"database/sql"
+	"errors"
 
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -42,6 +43,13 @@ type Rules struct {
 	// TxBlocksStore is true if the store cannot grant any lock while a transaction of the application is open.
 	TxBlocksStore bool
 
+	// FenceAll is like the store's Fence for 2 to [MaxFenced] grants, and takes no more round trips. It returns [ErrNotAll]
+	// if tx does not find every row. Exclusive fences lock the rows in the given order. FenceAll may be nil.
+	FenceAll func(ctx context.Context, tx any, grants []store.Lease) error
+
+	// Fencer is the store whose Fence method FenceAll stands for.
+	Fencer store.Fencer
+
 	// FenceBlocksRenewal is true if a renewal has to wait for the row lock of a fence.
 	FenceBlocksRenewal bool
 
@@ -53,6 +61,13 @@ type Rules struct {
 	MultiPrimary func() bool
 }
 
+// MaxFenced limits the grants of one [Rules.FenceAll]. It keeps the statement at about 2 MB with the longest names.
+const MaxFenced = 1000
+
+// ErrNotAll is the result of a [Rules.FenceAll] that has missed a row. The transaction is still usable, so the caller can
+// search for that row, whose own fence then gives the reason.
+var ErrNotAll = errors.New("the transaction has not found the rows of all grants")
+
 // Private holds the rules of a store. A store embeds it under an unexported alias, which keeps the rules out of its API.
 type Private struct{ rules Rules }
 
@@ -63,10 +78,17 @@ func (p Private) reveal() Rules { return p.rules }
 
 // Of returns the rules of a store, or of the store that it wraps.
 func Of(st store.Store) Rules {
-	if s, ok := store.As[interface{ reveal() Rules }](st); ok {
-		return s.reveal()
+	s, ok := store.As[interface{ reveal() Rules }](st)
+	if !ok {
+		return Rules{}
 	}
-	return Rules{}
+
+	// A wrapper with a Fence of its own has to see every row. A wrapper that embeds the store's type may have one too.
+	rules := s.reveal()
+	if fencer, _ := store.As[store.Fencer](st); fencer != rules.Fencer {
+		rules.FenceAll = nil
+	}
+	return rules
 }
 
 // Refused reports whether a commit that failed with this error has certainly changed nothing. An error from the server is

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/internal/doctor"
 	"github.com/aaravsoft/leasehold/store/memory"
@@ -62,6 +63,22 @@ func (f flawed) Fence(ctx context.Context, _ any, grant store.Lease) error {
 	return store.Lost(store.Claim{Name: grant.Name, Owner: grant.Owner}, row)
 }
 
+func (f flawed) fenceAll(ctx context.Context, tx any, grants []store.Lease) error {
+	switch f.flaw {
+	case "the fence skips its last row":
+		grants = grants[:len(grants)-1]
+	case "the fence finds no row":
+		return dialect.ErrNotAll
+	}
+
+	for _, grant := range grants {
+		if f.Fence(ctx, tx, grant) != nil {
+			return dialect.ErrNotAll
+		}
+	}
+	return nil
+}
+
 func (f flawed) Finish(ctx context.Context, c store.Claim, hold time.Duration) (store.Lease, error) {
 	if f.flaw == "minimum hold" {
 		hold = 0
@@ -96,6 +113,7 @@ func run(t *testing.T, st flawed) map[string]store.Finding {
 	synctest.Test(t, func(t *testing.T) {
 		st.Store = memory.New()
 		target := doctor.Target{Store: st, InTx: func(_ context.Context, f func(any) error) error { return f(nil) }}
+		target.FenceAll = st.fenceAll
 		for _, f := range target.Run(t.Context()) {
 			byCheck[f.Check] = f
 		}
@@ -114,6 +132,12 @@ func TestEveryStepNoticesAWrongResult(t *testing.T) {
 	for check, f := range healthy {
 		assert.Empty(t, f.Remedy, "%+v", f)
 		assert.True(t, run(t, flawed{flaw: check})[check].Problem, check)
+	}
+}
+
+func TestFenceOfSeveralRowsIsTried(t *testing.T) {
+	for _, flaw := range []string{"the fence skips its last row", "the fence finds no row"} {
+		assert.True(t, run(t, flawed{flaw: flaw})["fence"].Problem, flaw)
 	}
 }
 

@@ -39,13 +39,15 @@ func (s *Server) Elsewhere() error {
 		store.ErrInvalid, s.primary.Table)
 }
 
+// MaxVerdict limits the read that explains a failed fence. A limit is needed if the application shares its pool with the
+// store, because transactions like the failed one may be using all connections.
+const MaxVerdict = time.Second
+
 // Verdict returns the error of a Fence whose transaction has not found the row of its grant. Usually the lock is lost.
 // But if the store's own connections still see the row, the fault lies with the transaction, and Verdict returns
 // ifHeld.
 func Verdict(ctx context.Context, st store.Inspector, grant store.Lease, ifHeld error) error {
-	// The timeout is needed if the application shares its pool with the store, because transactions like this one may
-	// be using all connections.
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, MaxVerdict)
 	defer cancel()
 
 	row, err := st.Get(ctx, grant.Name)
@@ -53,6 +55,11 @@ func Verdict(ctx context.Context, st store.Inspector, grant store.Lease, ifHeld 
 	if err == nil && sameGrant {
 		return ifHeld
 	}
+	return Lost(grant)
+}
+
+// Lost returns the error of a Fence whose grant no longer has its row.
+func Lost(grant store.Lease) error {
 	return fmt.Errorf("%w: %q does not belong to %s any more", store.ErrLost, grant.Name, grant.Owner)
 }
 

@@ -1,0 +1,119 @@
+package guard
+
+import (
+	"context"
+	"fmt"
+	"math/bits"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/client/link"
+	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// wideLock is a lock with many rows, on a store that can fence them together.
+type wideLock struct {
+	client link.Client
+	parts  []*Guard
+	names  []string
+
+	lost       string   // the name whose row is missing
+	fenced     []string // the names in the statements that have succeeded
+	statements []int    // the number of rows in each statement
+}
+
+func newWideLock(ctx context.Context, rows int) *wideLock {
+	w := &wideLock{}
+	w.client.Dialect = dialect.Rules{
+		FenceAll: func(_ context.Context, _ any, grants []store.Lease) error {
+			return w.fence(dialect.ErrNotAll, grants...)
+		},
+		FenceBlocksRenewal: true,
+		FenceIsExclusive:   func() bool { return true },
+	}
+
+	for i := range rows {
+		row := store.Lease{Name: fmt.Sprint("row ", i)}
+		part, c := New(ctx, Grant{
+			Name:    row.Name,
+			Sent:    Now(),
+			TTL:     time.Hour,
+			Fence:   func(context.Context, any) error { return w.fence(fmt.Errorf("%w: %q", store.ErrLost, row.Name), row) },
+			Release: func(context.Context) error { return nil },
+		})
+		c.shared.Client = &w.client
+		c.shared.Lease = &row
+		w.names = append(w.names, row.Name)
+		w.parts = append(w.parts, part)
+		w.parts[0].tie(part)
+	}
+	return w
+}
+
+func (w *wideLock) fence(ifLost error, grants ...store.Lease) error {
+	w.statements = append(w.statements, len(grants))
+	if slices.ContainsFunc(grants, func(g store.Lease) bool { return g.Name == w.lost }) {
+		return ifLost
+	}
+	for _, g := range grants {
+		w.fenced = append(w.fenced, g.Name)
+	}
+	return nil
+}
+
+func TestFenceSplitsALockIntoStatements(t *testing.T) {
+	const most = dialect.MaxFenced
+	for rows, want := range map[int][]int{1: {1}, 2: {2}, most: {most}, most + 1: {most, 1}, 2*most + 2: {most, most, 2}} {
+		bubble(t, fmt.Sprint(rows, " rows"), func(t *testing.T) {
+			w := newWideLock(t.Context(), rows)
+			require.NoError(t, w.parts[0].Fence(t.Context(), "tx"))
+			assert.Equal(t, want, w.statements)
+			assert.Equal(t, w.names, w.fenced)
+			assert.True(t, w.parts[rows-1].control.fenceQueue().hasPassed(identify("tx")))
+		})
+	}
+}
+
+func TestFenceFindsTheLostRowByHalving(t *testing.T) {
+	const rows = dialect.MaxFenced + 3
+	for _, lost := range []int{0, 1, rows / 2, dialect.MaxFenced - 1, dialect.MaxFenced, rows - 1} {
+		bubble(t, fmt.Sprint("row ", lost), func(t *testing.T) {
+			w := newWideLock(t.Context(), rows)
+			w.lost = w.names[lost]
+			err := w.parts[0].Fence(t.Context(), "tx")
+			require.ErrorIs(t, err, store.ErrLost)
+			assert.ErrorContains(t, err, fmt.Sprintf("%q", w.lost))
+			assert.LessOrEqual(t, len(w.statements), 1+2*bits.Len(dialect.MaxFenced))
+		})
+	}
+}
+
+func TestFenceSkipsOnlyAnUnlockedOuterRowThatTheWorkOutlives(t *testing.T) {
+	bubble(t, "unlocked during the fence", func(t *testing.T) {
+		w := newWideLock(t.Context(), 5)
+		grants := grantsOf(w.parts[0].lockRef)
+		w.lost = w.names[2]
+		require.ErrorIs(t, fenceInOrder(t.Context(), "tx", identify("tx"), grants, grants), store.ErrLost)
+
+		require.NoError(t, w.parts[2].Unlock())
+		require.ErrorIs(t, fenceInOrder(t.Context(), "tx", identify("tx"), grants, nil), store.ErrLost, "it is no outer lock")
+
+		w.fenced = nil
+		require.NoError(t, fenceInOrder(t.Context(), "tx", identify("tx"), grants, grants))
+		assert.Equal(t, slices.Delete(w.names, 2, 3), w.fenced)
+	})
+}
+
+func TestEachRowIsFencedSeparatelyInAMultiPrimaryCluster(t *testing.T) {
+	bubble(t, "three rows", func(t *testing.T) {
+		w := newWideLock(t.Context(), 3)
+		w.client.Dialect.MultiPrimary = func() bool { return true }
+		require.NoError(t, w.parts[0].Fence(t.Context(), "tx"))
+		assert.Equal(t, []int{1, 1, 1}, w.statements)
+	})
+}

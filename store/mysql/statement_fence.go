@@ -1,0 +1,93 @@
+package mysql
+
+const (
+	// fenceSQL locks the row of a grant. On MariaDB it returns whether a transaction is open. MySQL has no such
+	// variable, so there the result is false, and [checkOpen] has to follow.
+	fenceSQL = `SELECT 0 /*M! + @@in_transaction */
+FROM %[1]s latest FORCE INDEX (PRIMARY)
+WHERE %[2]s`
+
+	// inSnapshot is a further condition of fenceSQL. A locking read sees the latest row, but this subquery locks nothing,
+	// and so reads the transaction's snapshot. A snapshot that shows the grant also shows everything that the earlier
+	// holders have committed.
+	inSnapshot = `
+	AND EXISTS (SELECT 1` + seenRow
+
+	seenRow = `
+		FROM %[1]s seen FORCE INDEX (PRIMARY)
+		WHERE seen.name = latest.name
+			AND seen.owner = latest.owner
+			AND seen.acquired = latest.acquired)`
+
+	// One of these ends fenceSQL. A shared lock lets several transactions of one holder pass at once.
+	sharedLock    = ` LOCK IN SHARE MODE`
+	exclusiveLock = ` FOR UPDATE`
+
+	// fenceAllSQL is fenceSQL for a JSON list of grants, and ends with allFound. The list drives the join, so the server
+	// looks up each row by its key. With a long IN or OR, it may scan the table instead, and lock the rows of other holders.
+	//
+	// The session belongs to the application, and its settings must not matter. With subquery_to_derived, MySQL would scan
+	// the table for allInSnapshot. It also refuses JSON and paths whose character set is binary.
+	fenceAllSQL = `SELECT /*+ SET_VAR(optimizer_switch = 'subquery_to_derived=off') */ 0 /*M! + @@in_transaction */
+FROM JSON_TABLE(CONVERT(%[2]s USING utf8mb4), _utf8mb4'$[*]' COLUMNS (
+	name VARCHAR(1200) CHARACTER SET ascii PATH _utf8mb4'$[0]',
+	owner VARCHAR(768) CHARACTER SET ascii PATH _utf8mb4'$[1]',
+	acquired DATETIME(6) PATH _utf8mb4'$[2]'
+)) listed
+STRAIGHT_JOIN %[1]s latest FORCE INDEX (PRIMARY) ON latest.name = UNHEX(listed.name)
+WHERE latest.owner = UNHEX(listed.owner)
+	AND latest.acquired = listed.acquired`
+
+	// allInSnapshot is inSnapshot for fenceAllSQL. The server would turn EXISTS into a join, and might then scan the table.
+	allInSnapshot = `
+	AND 0 < (SELECT COUNT(*)` + seenRow
+
+	// allFound leaves the result empty unless every grant has its row. A grant cannot match two rows, because the name is
+	// the primary key. MySQL refuses to lock a JSON_TABLE, and MariaDB has no OF.
+	allFound = `
+HAVING COUNT(*) = %[3]s /*!80000 FOR SHARE OF latest */ /*M! LOCK IN SHARE MODE */`
+
+	// touchSQL changes the row of fenceSQL, so that a cluster commits either this transaction or a takeover on another node,
+	// but not both.
+	touchSQL = `UPDATE %s FORCE INDEX (PRIMARY)
+SET renewed = renewed + INTERVAL 1 MICROSECOND
+WHERE %s`
+
+	// isGrant is the condition of fenceSQL and touchSQL.
+	isGrant = `name = UNHEX(?)
+	AND owner = UNHEX(?)
+	AND acquired = ?`
+
+	// multiPrimarySQL returns whether a group is in multi-primary mode.
+	multiPrimarySQL = `SELECT NOT @@group_replication_single_primary_mode`
+
+	// Outside of a transaction the server accepts a savepoint, but has forgotten it in the next statement.
+	savepointSQL        = `SAVEPOINT leasehold_fence`
+	releaseSavepointSQL = `RELEASE SAVEPOINT leasehold_fence`
+
+	// outsideSQL changes nothing, and fails only inside a transaction.
+	outsideSQL = `SET @@transaction_isolation = @@session.transaction_isolation`
+
+	// limitIdleSQL makes the server end a session that stays idle for a number of seconds, unless its timeout is shorter
+	// already. MySQL has no setting that ends with the transaction, so restoreIdleSQL has to follow.
+	limitIdleSQL = `SET @leasehold_wait = @@session.wait_timeout,
+	wait_timeout = CAST(LEAST(@@session.wait_timeout, %d) AS UNSIGNED)`
+	restoreIdleSQL = `SET wait_timeout = @leasehold_wait, @leasehold_wait = NULL`
+)
+
+// prefix changes MariaDB's settings for one statement of a fence.
+type prefix struct {
+	full     string
+	fallback string // for the versions without innodb_snapshot_isolation
+}
+
+var (
+	// A locking read ignores the transaction's snapshot, but MariaDB may fail it if the row was renewed since.
+	forOneRow = prefix{full: `/*M!101108 SET STATEMENT innodb_snapshot_isolation = OFF FOR */ `}
+
+	// At a join_cache_level of 3 or 4, MariaDB would also scan and lock the whole table for a hash join, despite FORCE INDEX.
+	forAllRows = prefix{
+		full:     `/*M! SET STATEMENT join_cache_level = 0 */ /*M!101108 , innodb_snapshot_isolation = OFF */ /*M! FOR */ `,
+		fallback: `/*M! SET STATEMENT join_cache_level = 0 FOR */ `,
+	}
+)
