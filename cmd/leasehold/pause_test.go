@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -12,9 +14,12 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/internal/client/jobs"
+	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/memory"
 )
 
 func TestPauseOfOneSlotNamesTheOthers(t *testing.T) {
@@ -133,4 +138,36 @@ func TestSkipForAWaitingPauseIsNotSilent(t *testing.T) {
 		a.notices.Flush()
 		assert.Equal(t, want, said.String())
 	}
+}
+
+// withoutSlotList is a store that cannot list the slots of "job".
+type withoutSlotList struct{ *memory.Store }
+
+func (s withoutSlotList) List(ctx context.Context, prefix string) leases {
+	if prefix != "job (" {
+		return s.Store.List(ctx, prefix)
+	}
+	return func(yield func(store.Lease, error) bool) { yield(store.Lease{}, io.ErrUnexpectedEOF) }
+}
+
+func TestFailedListOfSlotsIsAnErrorOnlyIfTheResultDependsOnIt(t *testing.T) {
+	st := withoutSlotList{memory.New()}
+	locks := must(mutex.New(st, mutex.Config{}))
+	require.NoError(t, locks.Do(t.Context(), "job", func(context.Context) error { return nil }, mutex.WithHistory(time.Hour)))
+	require.NoError(t, locks.Close(t.Context()))
+
+	var said strings.Builder
+	stdout := must(os.Create(filepath.Join(t.TempDir(), "stdout")))
+	defer stdout.Close()
+	a := &app{stdout: stdout, notices: display.NewNotices(&said), address: &address.Settings{}}
+	p := jobs.Pause{Name: "job", Instance: "ada", For: time.Hour}
+	assert.Equal(t, codeUnavailable, codeOf(a.pauseJob(t.Context(), st, p, &pauseReport{app: a})))
+	assert.Equal(t, codeUnavailable, codeOf(a.resume(t.Context(), st, "job", 0)))
+
+	assert.NoError(t, a.pauseSlots(t.Context(), st, p, 1, &pauseReport{app: a}))
+	assert.NoError(t, a.resume(t.Context(), st, "job", 1))
+	assert.NoError(t, a.check(t.Context(), st, "job", time.Hour))
+	assert.NoError(t, a.showSlots(t.Context(), st, "job", store.Lease{}))
+	a.notices.Flush()
+	assert.Equal(t, 4, strings.Count(said.String(), "cannot tell whether"), said.String())
 }
