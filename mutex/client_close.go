@@ -154,6 +154,9 @@ func (c *Client) leftBehind() []error {
 	slices.SortFunc(held, func(a, b *heldLock) int { return strings.Compare(a.name(), b.name()) })
 	for _, h := range held {
 		h.control.Abandon() // stops the renewals
+		if h.isTick() {
+			continue // the lock of its job is reported
+		}
 
 		what := "is still held"
 		if h.control.State().Unlocked {

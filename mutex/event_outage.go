@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
 	"github.com/aaravsoft/leasehold/internal/client/ownership"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -134,7 +135,7 @@ func (w *outageWatch) warn(name string, err error) bool {
 		if errors.Is(err, store.ErrLimit) {
 			text += ": " + unresponsive
 		}
-		log.Warn("leasehold: locks cannot be taken", "name", name, "err", text)
+		log.Warn("leasehold: locks cannot be taken", "name", jobs.LockName(name), "err", text)
 	})
 	return true
 }

@@ -19,9 +19,7 @@ import (
 func (c *Calls) PrimaryRow(
 	ctx context.Context, timeout time.Duration, name string, witnesses ...store.Claim,
 ) (store.Lease, error) {
-	// Stores adapt their pools to the TTLs that they see, so this claim has the default one.
-	nobody := store.Claim{Name: name, Owner: store.NewOwner("nobody"), TTL: 30 * time.Second}
-	results, err := c.Renew(ctx, timeout, append([]store.Claim{nobody}, witnesses...), nil)
+	results, err := c.Renew(ctx, timeout, append([]store.Claim{claimOfNobody(name)}, witnesses...), nil)
 	if err != nil {
 		return store.Lease{}, WithoutEffect(err)
 	}
@@ -35,6 +33,35 @@ func (c *Calls) PrimaryRow(
 		}
 	}
 	return results[0].Lease, nil
+}
+
+// PrimaryRows is like [Calls.PrimaryRow] for up to [store.MaxBatch] names, which may be those of records. The Lease is also
+// zero for a name that the store could not read.
+func (c *Calls) PrimaryRows(ctx context.Context, timeout time.Duration, names []string) ([]store.Lease, error) {
+	claims := make([]store.Claim, len(names))
+	for i, name := range names {
+		claims[i] = claimOfNobody(name)
+		claims[i].Record = true
+	}
+
+	results, err := c.Renew(ctx, timeout, claims, nil)
+	if err != nil {
+		return nil, WithoutEffect(err)
+	}
+
+	rows := make([]store.Lease, len(results))
+	for i, r := range results {
+		if errors.Is(r.Err, store.ErrLost) {
+			rows[i] = r.Lease
+		}
+	}
+	return rows, nil
+}
+
+// claimOfNobody returns a claim whose owner has never existed. Stores adapt their pools to the TTLs that they see, so it
+// has the default one.
+func claimOfNobody(name string) store.Claim {
+	return store.Claim{Name: name, Owner: store.NewOwner("nobody"), TTL: 30 * time.Second}
 }
 
 // NewWitness returns the claim for a short-lived row that protects nothing. Writing it proves that a node can commit.

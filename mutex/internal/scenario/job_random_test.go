@@ -1,0 +1,239 @@
+package scenario_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	. "github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/memory"
+)
+
+const randomInterval = 20 * time.Minute
+
+// A mishap is what happens to a process at one of its requests.
+type mishap int
+
+const (
+	noMishap mishap = iota
+	crashes         // no further request is sent, and nobody learns what the process returns
+	freezes         // the requests are held up for a while, whatever their contexts say
+	losesDatabase
+	numMishaps
+)
+
+// unluckyStore is the store as one process sees it.
+type unluckyStore struct {
+	*memory.Store
+	mishap  mishap
+	applied bool // the mishap comes after the database has applied the request
+	lasts   time.Duration
+
+	mu    sync.Mutex
+	left  int       // the number of requests until the mishap
+	until time.Time // when the mishap ends; zero until it has begun
+}
+
+func (s *unluckyStore) crashed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mishap == crashes && !s.until.IsZero()
+}
+
+// step is called before and after each request. It returns an error if the request or its response does not get through.
+func (s *unluckyStore) step(applied bool) error {
+	time.Sleep(time.Millisecond) // lets the requests of different processes interleave
+
+	s.mu.Lock()
+	if applied == s.applied {
+		s.left--
+		if s.left == 0 {
+			s.until = time.Now().Add(s.lasts)
+		}
+	}
+	rest := time.Until(s.until)
+	s.mu.Unlock()
+
+	switch {
+	case s.crashed(), s.mishap == losesDatabase && rest > 0:
+		return &store.UnavailableError{Op: "test", Unclear: applied, Err: errDown}
+	case s.mishap == freezes:
+		time.Sleep(rest)
+	}
+	return nil
+}
+
+func throughMishap[T any](s *unluckyStore, request func(context.Context) (T, error)) (none T, _ error) {
+	if err := s.step(false); err != nil {
+		return none, err
+	}
+	response, err := request(context.Background())
+	if err := s.step(true); err != nil {
+		return none, err
+	}
+	return response, err
+}
+
+func (s *unluckyStore) Acquire(_ context.Context, c store.Claim) (store.Lease, error) {
+	return throughMishap(s, func(ctx context.Context) (store.Lease, error) { return s.Store.Acquire(ctx, c) })
+}
+
+func (s *unluckyStore) Renew(_ context.Context, c []store.Claim) ([]store.Result, error) {
+	return throughMishap(s, func(ctx context.Context) ([]store.Result, error) { return s.Store.Renew(ctx, c) })
+}
+
+func (s *unluckyStore) Release(_ context.Context, c []store.Claim) ([]store.Result, error) {
+	return throughMishap(s, func(ctx context.Context) ([]store.Result, error) { return s.Store.Release(ctx, c) })
+}
+
+func (s *unluckyStore) Finish(_ context.Context, c store.Claim, hold time.Duration) (store.Lease, error) {
+	return throughMishap(s, func(ctx context.Context) (store.Lease, error) { return s.Store.Finish(ctx, c, hold) })
+}
+
+// tickLedger counts, independently of the locks, what has happened to each tick.
+type tickLedger struct {
+	mu      sync.Mutex
+	runs    map[time.Time]int
+	errors  map[time.Time]int // the errors that living processes have returned
+	healthy map[time.Time]int // the starts of processes without a mishap
+}
+
+func (l *tickLedger) add(to map[time.Time]int, tick time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	to[tick]++
+}
+
+// randomProcess starts the job once or twice for one tick.
+type randomProcess struct {
+	store  *unluckyStore
+	tick   time.Time
+	starts []time.Duration // relative to the tick
+	works  time.Duration
+}
+
+func newRandomProcess(random *rand.Rand, mem *memory.Store, tick time.Time) randomProcess {
+	pick := func(choices ...time.Duration) time.Duration { return choices[random.IntN(len(choices))] }
+	upTo := func(d time.Duration) time.Duration { return time.Duration(random.Int64N(int64(d))) }
+
+	p := randomProcess{tick: tick, works: pick(0, time.Second, 40*time.Second)}
+	for range 1 + random.IntN(2) {
+		late := pick(-upTo(time.Minute), 0, upTo(20*time.Millisecond), upTo(time.Minute), upTo(randomInterval-3*time.Minute))
+		p.starts = append(p.starts, late)
+	}
+	p.store = &unluckyStore{
+		Store:   mem,
+		mishap:  mishap(random.IntN(int(numMishaps))),
+		applied: random.IntN(2) == 0,
+		lasts:   pick(time.Millisecond, 2*time.Second, 15*time.Second, time.Minute, 6*time.Minute, 3*randomInterval),
+		left:    1 + random.IntN(9),
+	}
+	return p
+}
+
+func (p randomProcess) run(t *testing.T, ledger *tickLedger) {
+	c, err := New(p.store, Config{})
+	if !assert.NoError(t, err) {
+		return
+	}
+
+	var starts sync.WaitGroup
+	for _, late := range p.starts {
+		starts.Go(func() {
+			time.Sleep(time.Until(p.tick.Add(late)))
+			p.start(t, c, ledger)
+		})
+	}
+	starts.Wait()
+	_ = c.Close(t.Context()) // reports what a mishap has left behind
+}
+
+func (p randomProcess) start(t *testing.T, c *Client, ledger *tickLedger) {
+	if p.store.mishap == noMishap {
+		ledger.add(ledger.healthy, p.tick)
+	}
+
+	_, err := c.OncePerTick(t.Context(), "job", multiplesOf(randomInterval), func(ctx context.Context) error {
+		tick, _ := TickFromContext(ctx)
+		assert.Equal(t, p.tick, tick)
+		assert.False(t, time.Now().Before(tick), "the work has begun early")
+		if !p.store.crashed() {
+			ledger.add(ledger.runs, tick)
+		}
+		return works(p.works, nil)(ctx)
+	})
+	if err != nil && !p.store.crashed() {
+		ledger.add(ledger.errors, p.tick)
+	}
+}
+
+// TestRandomStartsRunEachTickOnce lets processes start late, early and twice, and crash, freeze or lose the database at any
+// request. No tick may run twice, and no tick with a healthy start may be lost without an error.
+func TestRandomStartsRunEachTickOnce(t *testing.T) {
+	seeds := 15
+	if os.Getenv("LEASEHOLD_LONG_TESTS") != "" {
+		seeds = 500
+	}
+
+	var total randomOutcome
+	for seed := range seeds {
+		bubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) { runRandomTicks(t, uint64(seed), &total) })
+	}
+	t.Logf("%+v", total)
+	assert.Greater(t, total.ran, 4*total.lost)
+	assert.Positive(t, total.errors, "the mishaps have had no effect")
+}
+
+// randomOutcome counts the ticks that had a healthy start, and the errors of all starts.
+type randomOutcome struct{ ran, lost, errors int }
+
+func runRandomTicks(t *testing.T, seed uint64, total *randomOutcome) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	r := newRig(t)
+	ledger := &tickLedger{runs: map[time.Time]int{}, errors: map[time.Time]int{}, healthy: map[time.Time]int{}}
+
+	var ticks []time.Time
+	var processes sync.WaitGroup
+	for n := range 6 {
+		tick := r.start.UTC().Add(time.Duration(n+1) * randomInterval)
+		ticks = append(ticks, tick)
+		for range 2 + random.IntN(3) {
+			p := newRandomProcess(random, r.mem, tick)
+			processes.Go(func() { p.run(t, ledger) })
+		}
+	}
+
+	// If a process dies just after it has taken a tick, the starts within one TTL cannot know that. A later start must
+	// report the crash. It must not find the tick free, because then a start would have skipped it without a reason.
+	witness := r.healthy(Config{})
+	for _, tick := range ticks {
+		time.Sleep(time.Until(tick.Add(randomInterval - 90*time.Second)))
+		ledger.mu.Lock()
+		unexplained := ledger.healthy[tick] > 0 && ledger.runs[tick] == 0 && ledger.errors[tick] == 0
+		ledger.mu.Unlock()
+		if unexplained {
+			ran, err := witness.OncePerTick(t.Context(), "job", multiplesOf(randomInterval), works(0, nil))
+			assert.False(t, ran, "the tick of %v was skipped in silence", tick)
+			assert.ErrorContains(t, err, "probably crashed", "the tick of %v", tick)
+		}
+	}
+
+	processes.Wait()
+	time.Sleep(4 * randomInterval) // the requests of frozen processes are applied
+	for _, tick := range ticks {
+		require.LessOrEqual(t, ledger.runs[tick], 1, "the runs of the tick of %v", tick)
+		total.errors += ledger.errors[tick]
+		if ledger.healthy[tick] > 0 {
+			total.ran += ledger.runs[tick]
+			total.lost += 1 - ledger.runs[tick]
+		}
+	}
+}

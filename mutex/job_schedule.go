@@ -1,0 +1,106 @@
+package mutex
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// A Schedule says when a job is due. Each of its times is called a tick. The schedules that robfig/cron parses implement
+// this interface.
+//
+// A schedule must have fixed times, so that all instances agree on its ticks. An interval that counts from the start of
+// a process, such as "@every 10m", is rejected with [ErrInvalid]. Use [Client.Once] for such a job.
+//
+// Name the time zone, as in "CRON_TZ=UTC 0 3 * * *". Instances in different zones would otherwise have different ticks,
+// and each would run the job. Prefer UTC, because a schedule that returns both occurrences of a repeated hour has two
+// ticks on that day.
+type Schedule interface {
+	// Next returns the first scheduled time after t, which may be in the past.
+	Next(t time.Time) time.Time
+}
+
+// OncePerTick runs a scheduled job on one instance for each tick of s. It starts nothing by itself: every instance calls
+// it when its scheduler fires. One of them calls fn, and the others skip the tick, however late they are. ran reports
+// whether fn was called on this instance.
+//
+// OncePerTick is [Client.Do] with [WithSchedule], whose documentation says to which tick a call belongs. fn gets that tick
+// from [TickFromContext].
+//
+// If ran is true, the error is that of Do. If ran is false and the error is nil, the store shows that another run has
+// taken this tick. If ran is false and there is an error, it is possible that no instance runs the tick. That error
+// matches [ErrHeld] in these cases:
+//
+//   - The job is paused, or its name is held by the run of an earlier tick or by other work. The tick stays free, so a
+//     later call can still run it.
+//   - The run of this tick has crashed, and its lock has not been renewed for this call's TTL. Until then, a crashed run
+//     looks like one that is still working. A crashed run is not retried, because it may have done its work.
+//   - The tick is more than 35 days ago, or the call has waited until well after the next tick.
+//
+// A run that fails keeps its tick too, unless it has [WithReopenOnFailure].
+func (c *Client) OncePerTick(ctx context.Context, name string, s Schedule,
+	fn func(context.Context) error, opts ...Option) (ran bool, err error) {
+	return c.runOrSkip(ctx, name, fn, append(slices.Clip(opts), WithSchedule(s)))
+}
+
+// WithSchedule lets a lock be acquired only once for each tick of s. Run a job with [Client.OncePerTick], which is a
+// wrapper for this option, and tells a routine skip from a tick that may not run. The other methods return a [*HeldError]
+// in both cases.
+//
+// A call belongs to the latest tick that is due by the caller's clock. If no run has taken that tick, the call runs it,
+// even hours later. That catches up on a missed run, and also applies to a job or a schedule that is new. Ticks before
+// the latest one are not run. A call in the last minute before a tick, or in the last quarter of a shorter interval, waits
+// for that tick, even with TryLock. The clocks of the instances must not differ by more than five minutes.
+//
+// The name is held only while the work runs, so a call without this option can repeat the job at any time. The tick is
+// marked as taken by a second row, which neither the hooks nor List show.
+//
+// Lock does not wait for a holder of the name, except for a few seconds if that holder may be about to take the tick. It
+// does wait for a database that is unavailable, for half of the interval but at most five minutes. [WithWait] replaces
+// both limits. [RWLock.Write] also waits for readers, and takes the tick when they have left.
+//
+// An instance that has only [WithMinHold] does not see that a tick is taken. While you move a job to a schedule, pass
+// both options until no such instance is left.
+//
+// The runs are recorded, as [WithHistory] describes. The store must implement [store.Finisher] and accept history
+// records, as all stores of this module do. The option is rejected with [ErrInvalid] by LockAll, sets, semaphores and
+// RWLock.Read, and together with [WithJoin] or [WithStandby].
+func WithSchedule(s Schedule) Option {
+	return func(o *options) {
+		if s == nil {
+			o.errs = append(o.errs, fmt.Errorf("%w schedule: it is nil", ErrInvalid))
+			return
+		}
+		o.schedule = s
+	}
+}
+
+// checkSchedule rejects the options and the kinds of lock that cannot have a schedule.
+func (o *options) checkSchedule() {
+	var why string
+	switch {
+	case o.schedule == nil:
+		return
+	case o.join:
+		why = "with WithJoin, the work could run without taking its tick"
+	case o.standby:
+		why = "a standby or a leader does not run at fixed times; call OncePerTick inside its work instead"
+	case o.set != nil, o.allNames != nil:
+		why = "a tick belongs to a single name; acquire the other locks inside OncePerTick instead"
+	default:
+		return
+	}
+	o.errs = append(o.errs, fmt.Errorf("%w WithSchedule: %s", ErrInvalid, why))
+}
+
+type tickKey struct{}
+
+// TickFromContext returns the scheduled time of the run to which ctx belongs, as its [Schedule] has returned it. ok is false
+// outside of such a run.
+//
+// Use the tick instead of the current time to decide which period to work on, because a run can be late.
+func TickFromContext(ctx context.Context) (tick time.Time, ok bool) {
+	tick, ok = ctx.Value(tickKey{}).(time.Time)
+	return tick, ok
+}

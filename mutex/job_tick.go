@@ -1,0 +1,308 @@
+package mutex
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/aaravsoft/leasehold/guard"
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
+	"github.com/aaravsoft/leasehold/internal/client/link"
+	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
+	"github.com/aaravsoft/leasehold/internal/protocol/call"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// tickStart is one call of Lock with [WithSchedule]. It acquires two locks: the job's name, which is held while the work
+// runs, and the tick's row, whose minimum hold outlasts the tick.
+//
+// The tick's row makes every other start skip in silence, even after a crash. So it is acquired last, when nothing else
+// can keep the work from beginning.
+type tickStart struct {
+	client *Client
+	name   string
+	timing timing
+
+	// lockRest acquires the other parts of a lock whose name is held. It gives the name back if it fails. It may be nil.
+	lockRest func(context.Context, options, result) result
+
+	tick  jobs.Tick
+	row   string // the name of the tick's row
+	began time.Time
+	tried []string // the owner IDs with which this call has held the job's name
+}
+
+// begin acquires the job's name and the current tick, and starts to record the run.
+func (s *tickStart) begin(ctx context.Context, o options) result {
+	tick, err := jobs.TickAt(o.schedule.Next, time.Now())
+	if err != nil {
+		return result{err: fmt.Errorf("%w schedule: %w", ErrInvalid, err)}
+	}
+	s.tick = tick
+	s.row = jobs.TickRow(s.name, tick.At)
+
+	if o.parent != nil {
+		o.parent = context.WithValue(o.parent, tickKey{}, tick.At)
+	} else {
+		ctx = context.WithValue(ctx, tickKey{}, tick.At)
+	}
+
+	// An early start must wait, or a job that is due at midnight would run on the day before.
+	if err := s.sleep(ctx, o, time.Until(tick.At)); err != nil {
+		return result{err: err}
+	}
+
+	s.began = time.Now()
+	r, late := s.attemptUntilDecided(ctx, o)
+	if r.err != nil {
+		return r
+	}
+
+	// The default history has a limit on the number of names, which is meant for throttles. A job per tenant needs more.
+	if o.history < 0 {
+		o.history = store.MaxHold
+	}
+	r.held.record.begin(r.held, nil, o.history, late)
+	return r
+}
+
+// attemptUntilDecided repeats the attempt while the store is unavailable, or while the holder of the name may still take
+// the tick or leave it. late is how long an unavailable store has delayed the run.
+func (s *tickStart) attemptUntilDecided(ctx context.Context, o options) (r result, late time.Duration) {
+	storeWait := o.wait
+	if o.wait < 0 {
+		storeWait = s.tick.StoreWait(o.minHold)
+	}
+
+	var inLineUntil time.Time // zero until the start waits in line for the name
+	for n := 0; ; n++ {
+		r = s.attempt(ctx, o, inLineUntil)
+		waited := time.Since(s.began)
+		held, refused := errors.AsType[*HeldError](r.err)
+		_, taken := errors.AsType[*jobs.TickTakenError](r.err)
+
+		switch {
+		case r.err == nil && late > 0 && inLineUntil.IsZero():
+			return r, waited
+		case r.err == nil, taken, ctx.Err() != nil:
+			return r, late
+		case errors.Is(r.err, ErrUnavailable) && waited < storeWait:
+			late = max(waited, time.Millisecond)
+		case !refused:
+			return r, late
+		case jobs.MayTakeTick(held, s.takeLimit()) && waited < max(storeWait, s.takeLimit()):
+		default:
+			if err := s.tick.TakenByHold(held, o.minHold, time.Now()); err != nil {
+				return result{err: err}, late
+			}
+			inLineUntil = s.endOfWait(o, held)
+			if !time.Now().Before(inLineUntil) {
+				return r, late
+			}
+		}
+
+		if err := s.sleep(ctx, o, backoff.Jitter(backoff.Retries.Delay(n))); err != nil {
+			return result{err: withReason(err, r.err)}, late
+		}
+	}
+}
+
+// takeLimit returns how long a start that holds the job's name can take to acquire the tick's row.
+func (s *tickStart) takeLimit() time.Duration {
+	if s.client.replicas != nil {
+		return s.timing.callTimeout() + 2*s.timing.confirm // both rows are confirmed
+	}
+	return s.timing.callTimeout()
+}
+
+// endOfWait returns until when a refused start waits for the name. It returns the zero time if the start does not wait.
+func (s *tickStart) endOfWait(o options, held *HeldError) time.Time {
+	waitsForReaders := s.lockRest != nil && refusalWithoutWriter(held) != nil // they do not do the job's work
+	switch {
+	case o.wait > 0:
+		return s.began.Add(o.wait)
+	case o.wait < 0 && waitsForReaders:
+		return s.tick.Next
+	}
+	return time.Time{}
+}
+
+// attempt acquires both the job's name and the tick, or neither. It waits for the name until inLineUntil.
+func (s *tickStart) attempt(ctx context.Context, o options, inLineUntil time.Time) result {
+	// The read lets a start that comes too late leave the job's name alone, at the cost of one request.
+	if err := s.checkTick(ctx, o); err != nil {
+		return result{err: err}
+	}
+
+	job := s.lockJob(ctx, o, inLineUntil)
+	if errors.Is(job.err, ErrHeld) && ctx.Err() == nil {
+		job.err = cmp.Or(s.checkTick(ctx, o), job.err) // the holder may have taken the tick since the first read
+	}
+	if job.err != nil {
+		return job
+	}
+
+	if err := s.takeTick(ctx, o, job); err != nil {
+		job.held.giveBack(job.guard)
+		s.reportRefusal(err)
+		return result{err: err}
+	}
+	return job
+}
+
+// checkTick returns an error if the tick is over, or if a read shows that it is taken. It returns nil if the read fails,
+// because the Acquire of the tick's row has the last word.
+func (s *tickStart) checkTick(ctx context.Context, o options) error {
+	var err error
+	if s.tick.Over(time.Now()) {
+		err = &jobs.TickOverError{Tick: s.tick}
+	} else if row := s.client.readTick(ctx, s.row); row.Left > 0 && !s.isLeftover(row) {
+		err = s.takenError(ctx, o, row)
+	}
+
+	if err != nil {
+		s.reportRefusal(err)
+	}
+	return err
+}
+
+// lockJob acquires the lock under which the work runs.
+func (s *tickStart) lockJob(ctx context.Context, o options, inLineUntil time.Time) result {
+	// An attempt that gives its lock back must leave nothing in the history, and no end of a hold for the tracer.
+	o.record = &runRecord{}
+	o.trace = o.trace.fresh()
+
+	forName := o
+	forName.wait = 0
+	if !inLineUntil.IsZero() {
+		forName.wait = max(time.Until(inLineUntil), time.Nanosecond)
+	}
+	r := s.lock(ctx, s.name, forName)
+	if r.err != nil || s.lockRest == nil {
+		return r
+	}
+
+	if o.wait > 0 {
+		o.wait = restOfWait(o.wait, s.began)
+	}
+	return s.lockRest(ctx, o, r)
+}
+
+// takeTick acquires the tick's row for the run that holds the job's lock. From then on, that lock releases the row too.
+func (s *tickStart) takeTick(ctx context.Context, o options, job result) error {
+	if s.tick.Over(time.Now()) {
+		return &jobs.TickOverError{Tick: s.tick}
+	}
+
+	run := jobs.TakenTick{At: s.tick.At, Run: job.guard.Owner()}
+	s.tried = append(s.tried, run.Run)
+	got := s.lock(ctx, s.row, options{
+		terms:    terms{minHold: s.tick.Hold(time.Now())},
+		metadata: run.Metadata(),
+		parent:   context.Background(),
+	})
+	if held, refused := errors.AsType[*HeldError](got.err); refused && ctx.Err() == nil {
+		return s.takenError(ctx, o, held.Lease)
+	}
+	if got.err != nil {
+		return got.err
+	}
+
+	// The job's lock must know of the tick before it is checked. Otherwise its loss could go unnoticed by both.
+	job.held.tick.Store(&heldTick{guard: got.guard, held: got.held, tick: s.tick})
+
+	switch loss := job.guard.Err(); {
+	case errors.Is(loss, ErrLost):
+		return &UnavailableError{Op: "acquire", Err: call.WithoutClass(loss)}
+	case s.tick.Over(time.Now()): // the process was frozen, and the row of an earlier run may have expired meanwhile
+		return &jobs.TickOverError{Tick: s.tick}
+	}
+	return s.sleep(ctx, o, 0) // work that is canceled from the start must not use up the tick
+}
+
+// lock is [Client.wait], except that a row which this client has abandoned counts as an outage and not as a holder.
+func (s *tickStart) lock(ctx context.Context, name string, o options) result {
+	r := s.client.wait(ctx, name, o, s.timing)
+	if held, refused := errors.AsType[*HeldError](r.err); refused && ctx.Err() == nil && s.isLeftover(held.Lease) {
+		r.err = errOwnRow
+	}
+	return r
+}
+
+// isLeftover reports whether a failed attempt of this client has written the row. The cleaner learns of such a row only
+// when the first try to delete it has ended, so the run that the row names is checked too.
+func (s *tickStart) isLeftover(row store.Lease) bool {
+	return s.client.cleaner.Deletes(row.Owner) || slices.Contains(s.tried, jobs.ParseTick(row).Run)
+}
+
+// takenError returns the error for a start that has found the row of its tick.
+func (s *tickStart) takenError(ctx context.Context, o options, row store.Lease) error {
+	taken := s.tick.TakenBy(s.name, row)
+	for _, carrier := range []context.Context{ctx, cmp.Or(o.parent, ctx)} {
+		for g := range guard.Carried(carrier) {
+			if g.Owner() == taken.Run && link.Of(g).HoldsRow() {
+				return ErrNested
+			}
+		}
+	}
+	return taken
+}
+
+// reportRefusal tells the hooks, under the job's name, that the start did not get its tick.
+func (s *tickStart) reportRefusal(err error) {
+	s.client.events.emit(evRefused, Event{Name: s.name, Waited: time.Since(s.began), Err: err})
+}
+
+// sleep waits for d. It returns an error if the caller has left or the client is closed, even if d is not positive.
+func (s *tickStart) sleep(ctx context.Context, o options, d time.Duration) error {
+	parent := cmp.Or(o.parent, ctx)
+	if d > 0 {
+		select {
+		case <-time.After(d):
+		case <-ctx.Done():
+		case <-parent.Done():
+		case <-s.client.closing:
+		}
+	}
+
+	switch {
+	case ctx.Err() != nil:
+		return call.ContextError(ctx)
+	case parent.Err() != nil:
+		return call.ContextError(parent)
+	case s.client.isClosing():
+		return ErrClosed
+	}
+	return nil
+}
+
+// withReason adds to the error that has ended a wait the reason why the caller was waiting. [ErrClosed] has no class, so
+// it gets no reason.
+func withReason(ended, why error) error {
+	if errors.Is(ended, ErrClosed) {
+		return ended
+	}
+	return fmt.Errorf("%w: %w", ended, why)
+}
+
+// heldTick is the lock on the row of a tick. It belongs to the lock of the job, and ends with that lock.
+type heldTick struct {
+	guard *Guard
+	held  *heldLock
+	tick  jobs.Tick
+}
+
+// lose stops the renewals of the row, which would tell other starts that the run is still working.
+func (t *heldTick) lose() { t.held.control.Report(guard.Now(), store.ErrLost) }
+
+// release marks the row as finished, or deletes it if the tick may run again. It returns within the given time.
+func (t *heldTick) release(reopen bool, within time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), within)
+	defer cancel()
+
+	t.held.unused.Store(reopen)
+	_ = t.guard.UnlockContext(ctx) // if the release fails, the cleaner retries it
+}
