@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/environ"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 )
 
@@ -110,5 +111,28 @@ func TestPassword(t *testing.T) {
 			}
 			assert.Equal(t, name == "none", strings.Contains(errs, "there is no password in the URL"), errs)
 		})
+	}
+}
+
+func TestNestedCallWithoutAPasswordGetsAdviceThatWorks(t *testing.T) {
+	t.Parallel()
+	sim, env := onServer(t)
+	sim.Node.AddOwner("app", secret) // without users, the simulator accepts every login
+	target, _ := environ.List(env).Lookup(storeVar)
+	file := filepath.Join(t.TempDir(), "password")
+	require.NoError(t, os.WriteFile(file, []byte(secret+"\n"), 0o600))
+
+	for name, env := range map[string][]string{
+		"in the URL":         minimalEnv(storeVar + "=" + target),
+		"in the environment": minimalEnv(storeVar+"="+withoutPassword(t, target), passwordVar+"="+secret),
+	} {
+		code, _, errs := inProcess(t, env, "run", "a", "--", "leasehold", "run", "b", "--", "true")
+		assert.Equal(t, codeMisconfigured, code, name)
+		assert.Contains(t, errs, "an enclosing run has removed the password", name)
+		assert.Contains(t, errs, "pass that to this call with --password-file", name)
+		assert.NotContains(t, errs, secret, name)
+
+		code, _, errs = inProcess(t, env, "run", "a", "--", "leasehold", "run", "b", "--password-file", file, "--", "true")
+		assert.Zero(t, code, errs)
 	}
 }

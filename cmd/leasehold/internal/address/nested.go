@@ -29,6 +29,9 @@ type enclosing struct {
 
 	// Replicas has the replicas of all runs, by the place of their store.
 	Replicas map[string][]replica `json:",omitempty"`
+
+	// Removed says which passwords the runs have kept out of the environment.
+	Removed removedPasswords `json:",omitzero"`
 }
 
 // tableFlag is the --schema or the --table of a run.
@@ -60,6 +63,7 @@ func (s *Settings) forNested() string {
 		Schema:   newTableFlag(s.schema, cmp.Or(defaults.DefaultSchema, s.url.Database())),
 		Table:    newTableFlag(s.table, defaults.DefaultTable),
 		Replicas: map[string][]replica{},
+		Removed:  s.removedPasswords(),
 	}
 
 	if exported, _ := s.env.Lookup(StoreVar); dsn.Trim(exported) != "" {

@@ -3,6 +3,7 @@ package address
 import (
 	"context"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/aaravsoft/leasehold/internal/app/drivers"
@@ -38,15 +39,7 @@ func (s *Settings) findPassword(ctx context.Context) (password, error) {
 }
 
 func (s *Settings) passwordOutsideURL(ctx context.Context) (password, error) {
-	file := s.passwordFile
-	origin := "--password-file"
-	if file == "" {
-		file, _ = s.env.Lookup(PasswordFileVar)
-		file = strings.TrimRight(file, "\r\n")
-		origin = "$" + PasswordFileVar
-	}
-
-	if file != "" {
+	if file, origin := s.namedPasswordFile(); file != "" {
 		source, err := secret.File(ctx, file)
 		if err != nil {
 			return password{}, errorf("the password file that %s names: %w", origin, err)
@@ -60,10 +53,51 @@ func (s *Settings) passwordOutsideURL(ctx context.Context) (password, error) {
 	return password{}, nil
 }
 
+// namedPasswordFile returns the path of the password file, or "", and the flag or variable that names it.
+func (s *Settings) namedPasswordFile() (path, origin string) {
+	if s.passwordFile != "" {
+		return s.passwordFile, "--password-file"
+	}
+	path, _ = s.env.Lookup(PasswordFileVar)
+	return strings.TrimRight(path, "\r\n"), "$" + PasswordFileVar
+}
+
+// removedPasswords describes the passwords that a nested call does not get, so that it can explain a failed login.
+type removedPasswords struct {
+	Variable bool     `json:",omitempty"` // $LEASEHOLD_PASSWORD, which could serve any store
+	Stores   []string `json:",omitempty"` // the [fingerprint] of each connection string that had a password
+}
+
+// removedPasswords returns what this run and the runs around it keep from the command.
+func (s *Settings) removedPasswords() removedPasswords {
+	removed := s.enclosing().Removed
+	if value, _ := s.env.Lookup(PasswordVar); value != "" {
+		removed.Variable = true
+	}
+
+	exported, _ := s.env.Lookup(StoreVar)
+	for _, target := range []string{exported, s.store} {
+		if HasPassword(target) {
+			removed.Stores = append(removed.Stores, fingerprint(target))
+		}
+	}
+	return removed
+}
+
+// includes reports whether the password for a store was removed.
+func (r removedPasswords) includes(target string) bool {
+	return r.Variable || slices.Contains(r.Stores, fingerprint(target))
+}
+
 // LoginHint returns a possible reason for a failed login, such as a missing password or a trailing space. It returns ""
 // if it has none.
 func (s *Settings) LoginHint() string {
 	if s.password.current == nil {
+		if s.enclosing().Removed.includes(s.name) {
+			return "an enclosing run has removed the password from the environment: " +
+				"put the password into a file, and pass that to this call with --password-file"
+		}
+
 		hint := "there is no password in the URL, $" + PasswordVar + " or --password-file"
 		if others := s.Server().OtherPasswords; others != "" {
 			hint += ", so it must be in " + others
