@@ -46,6 +46,9 @@ func TestStoredPasswordsAreMaskedOnReading(t *testing.T) {
 		`a://u:one@h and b://u:two@h`:                        `a://u:xxxxx@h and b://u:xxxxx@h`,
 		`dial app:s3cret@tcp(db:3306)/orders`:                `dial app:xxxxx@tcp(db:3306)/orders`,
 		`open "app:s3/cr@t@/orders"`:                         `open "app:xxxxx@/orders"`,
+		`PWD=/s3cret ;UID=app`:                               `PWD=xxxxx ;UID=app`,
+		`UID=app; PWD=/s3cret`:                               `UID=app; PWD=xxxxx`,
+		`oci://app:s3cret@hub/app@sha256:0a`:                 `oci://app:xxxxx@sha256:0a`,
 		`host=db password='s3 cret' user=app`:                `host=db password=xxxxx user=app`,
 		`Server=db;PWD={s3;cret};sslpassword=s3cret&a=b`:     `Server=db;PWD=xxxxx;sslpassword=xxxxx&a=b`,
 		`postgres://db:5432/x?user=ada@corp&password=s3cret`: `postgres://db:5432/x?user=ada@corp&password=xxxxx`,
@@ -72,6 +75,9 @@ func TestStoredTextWithoutAPasswordOpensWhole(t *testing.T) {
 		`{"url":"http://db:80","by":"ada@example.com"}`,
 		`pull registry:5000/app@sha256:0a1b`,
 		`go: module foo/bar@v1.2.3 not found`,
+		`make in PWD=/srv/shop: exit status 2`,
+		`ask ops:ada@corp about token=expired`,
+		`backup at 02:xxxxx`,
 		`ask ops/ada@corp about key=42 before resuming`,
 	} {
 		for _, outcome := range []Outcome{Failed, Paused} {
