@@ -157,8 +157,13 @@ func (in *innerLocks) explainLoss(err error) error {
 }
 
 func (in *innerLocks) unlockedEarly(name string) error {
-	return in.refuse(link.Nested(fmt.Sprintf("lock: %q was acquired inside the transaction and was free again before its "+
-		"commit, so the next holder could have missed the changes, and they were rolled back; %s", name, link.InnerLockAdvice)))
+	const text = "lock: %q was acquired inside the transaction and was free again before its commit, " +
+		"so the next holder could have missed the changes, and they were rolled back; " +
+		"take that lock before DoTx, for example with LockAll, and pass mutex.WithJoin() inside " +
+		"(RWLock, Any, Adopt and Borrow cannot join, so move such a call around DoTx); " +
+		"or, if the transaction does not depend on that lock, pass mutex.WithParent(ctx), " +
+		"which keeps the deadline, unlike mutex.WithoutCancel()"
+	return in.refuse(link.Nested(fmt.Sprintf(text, name)))
 }
 
 func (in *innerLocks) refuse(why error) error {

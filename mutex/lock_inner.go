@@ -33,10 +33,11 @@ func (o *options) addInner(r result, slots ...*Guard) {
 var (
 	errInnerHandler = link.Nested("lock: the middleware runs inside a DoTx, and would unlock before its commit, so the " +
 		"client would get a success for changes that are rolled back; put the middleware outside the one that calls DoTx; " +
-		"or " + link.InnerLockAdvice)
+		"or, if the transaction does not depend on this lock, pass mutex.WithoutCancel(), " +
+		"and mutex.WithMaxHold in place of the deadline")
 
 	errInnerBlocked = link.Nested("lock: the call is made inside a DoTx, and this database grants no lock while a " +
-		"transaction is open; take the lock before DoTx, for example with LockAll, and pass mutex.WithJoin() inside")
+		"transaction is open; move the call around DoTx, or take all names with LockAll first, and pass mutex.WithJoin() inside")
 )
 
 // checkInner refuses an inner lock that is certain to fail. It is called when the call has found no lock to join.

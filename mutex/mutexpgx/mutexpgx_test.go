@@ -124,3 +124,34 @@ func TestDoTx(t *testing.T) {
 		})
 	}
 }
+
+func TestDoTxInsideAnother(t *testing.T) {
+	// A struct with a slice cannot be compared with ==.
+	type tagged struct {
+		*fake
+		tags []string
+	}
+	type pool interface {
+		BeginTx(context.Context, pgx.TxOptions) (pgx.Tx, error)
+	}
+	newFake := func() *fake { return &fake{commit: func(context.Context) error { return nil }} }
+	db := newFake()
+	wrapped := tagged{db, []string{"orders"}}
+
+	for name, test := range map[string]struct {
+		outer, inner pool
+		want         error
+	}{
+		"on the same pool":    {db, db, mutex.ErrNested},
+		"on the same wrapper": {wrapped, wrapped, mutex.ErrNested},
+		"on another pool":     {db, newFake(), nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			locks := mutextest.New(t, mutex.Config{}).Client
+			err := mutexpgx.DoTx(t.Context(), locks, test.outer, "order", func(ctx context.Context, _ pgx.Tx) error {
+				return mutexpgx.DoTx(ctx, locks, test.inner, "account", nothing)
+			})
+			require.ErrorIs(t, err, test.want)
+		})
+	}
+}

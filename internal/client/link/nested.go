@@ -19,11 +19,6 @@ type nestedError struct{ text string }
 func (e *nestedError) Error() string { return "invalid nested " + e.text }
 func (e *nestedError) Unwrap() error { return ErrNested }
 
-// InnerLockAdvice ends an error about a lock that the function of a DoTx has acquired, or was about to acquire.
-const InnerLockAdvice = "take that lock before DoTx, for example with LockAll, and pass mutex.WithJoin() inside; " +
-	"or, if the transaction does not depend on that lock, pass mutex.WithParent(ctx), which keeps the deadline, " +
-	"unlike mutex.WithoutCancel()"
-
 // InnerLocks are the locks that the function of one DoTx has acquired.
 type InnerLocks interface {
 	// Add makes the commit depend on a new lock, unless the function has returned. slots are those of a writer. Add must be

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"io"
 	"runtime"
 	"slices"
@@ -221,7 +222,7 @@ func TestDoTxFencesTheInnerLocksThatAreKept(t *testing.T) {
 
 	for name, form := range innerForms {
 		for _, lost := range []bool{false, true} {
-			bubble(t, name, func(t *testing.T) {
+			bubble(t, fmt.Sprintf("%s, lost: %t", name, lost), func(t *testing.T) {
 				x := newTxRig(t)
 				err := x.doTx(func(ctx context.Context) error {
 					keepIn(t, func(fn func(context.Context) error) error { return form(x, ctx, fn) })
@@ -421,6 +422,10 @@ func TestInnerLockIsRefusedAtOnceIfTheTransactionBlocksTheStore(t *testing.T) {
 				err := form(x, ctx, workFor(0))
 				require.ErrorIs(t, err, ErrNested)
 				require.ErrorContains(t, err, "LockAll")
+
+				err = x.c.DoTx(ctx, x.db.DB, "m", noChange)
+				require.ErrorContains(t, err, "LockAll")
+				require.NotContains(t, err.Error(), "WithoutCancel", "that call would wait for this transaction")
 				return x.c.Do(ctx, "order", workFor(0), WithJoin())
 			}))
 		})
