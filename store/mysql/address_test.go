@@ -49,7 +49,7 @@ func TestAddressLeadsWhereItSays(t *testing.T) {
 		"mysql://app@db/shop?sslaccept=strict":                 "app asked tcp db:3306 shop identity",
 		"mysql://db/shop?user=app&password=pw&useSSL=false":    "app pw tcp db:3306 shop plain",
 		"mysql://app@db/shop?useSSL=true&requireSSL=false":     "app asked tcp db:3306 shop required",
-		"mysql://app@db/shop?verifyServerCertificate=true":     "app asked tcp db:3306 shop ca",
+		"mysql://app@db/shop?verifyServerCertificate=true":     "app asked tcp db:3306 shop identity",
 		"mysql://app@db/shop?sslMode=verify-full&useSSL=true":  "app asked tcp db:3306 shop identity",
 
 		"mysql://app@a,[::1]:3307/shop?ssl=true":                  "app asked tcp a:3306 shop identity; app asked tcp [::1]:3307 shop identity",
@@ -146,15 +146,21 @@ func TestTimeoutsThatTheManualAsksForCauseNoWarning(t *testing.T) {
 	}
 }
 
-func TestCheckWithoutAnAuthorityIsWarnedOf(t *testing.T) {
-	for parameter, warns := range map[string]bool{
-		"ssl-mode=VERIFY_CA": true, "verifyServerCertificate=true": true,
-		"ssl-mode=VERIFY_IDENTITY": false, "ssl-mode=VERIFY_CA&tls=true": false, "ssl-mode=REQUIRED": false, "": false,
+func TestVerifyCAWithoutAnAuthorityVerifiesTheHostName(t *testing.T) {
+	for text, want := range map[string]string{
+		"mysql://app@db/shop?ssl-mode=VERIFY_CA":             "app  tcp db:3306 shop identity",
+		"mysql://app@db/shop?ssl-mode=VERIFY_CA&ssl-ca=":     "app  tcp db:3306 shop identity",
+		"mysql://app@a,b/shop?sslMode=verify-ca":             "app  tcp a:3306 shop identity; app  tcp b:3306 shop identity",
+		"app@tcp6([::1]:3306)/shop?ssl-mode=VERIFY_CA":       "app  tcp6 [::1]:3306 shop identity",
+		"app@tunnel(db:3306)/shop?ssl-mode=VERIFY_CA":        "app  tunnel db:3306 shop identity",
+		"mysql://app@/shop?socket=/run/s&ssl-mode=VERIFY_CA": "app  unix /run/s shop ca",
+		"app@unix(/run/s)/shop?verifyServerCertificate=true": "app  unix /run/s shop ca",
+		"mysql://app@db/shop?ssl-mode=REQUIRED":              "app  tcp db:3306 shop required",
 	} {
-		a, err := parseAddress("mysql://app@db/shop?"+parameter, "", nil)
-		require.NoError(t, err)
-		assert.Equal(t, warns, a.AnyCertificate(), parameter)
-		assert.Equal(t, warns, strings.Contains(a.Warnings.Advice(), "ssl-ca=FILE"), parameter)
+		a, err := parseAddress(text, "", nil)
+		require.NoError(t, err, text)
+		assert.Equal(t, want, leadsTo(t, a), text)
+		assert.Empty(t, a.Warnings, text)
 	}
 }
 

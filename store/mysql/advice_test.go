@@ -32,7 +32,6 @@ func TestAdviceOnTLSLetsTheApplicationWrite(t *testing.T) {
 	})
 	diagnosis := finding(t, h.openAt("admin@faraway(db.invalid:3306)/"+h.database, mysql.Config{}), "encryption")
 
-	warning := h.openAt(dsn+"?verifyServerCertificate=true", mysql.Config{}).Advice()
 	_, misspelled := mysql.Open(dsn+"?ssl=please", mysql.Config{})
 	require.Error(t, misspelled)
 
@@ -44,7 +43,6 @@ func TestAdviceOnTLSLetsTheApplicationWrite(t *testing.T) {
 
 	texts := map[string]string{
 		"the diagnosis":                  diagnosis.Remedy,
-		"the warning":                    warning,
 		"the error for a wrong spelling": misspelled.Error(),
 		"the server's refusal":           refusal.Error(),
 	}

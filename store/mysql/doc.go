@@ -29,6 +29,8 @@
 //	allow-replica       if true, Get, List and the other reads accept a read-only server, which may lag
 //	require-cluster     whether to refuse a node that runs outside its cluster; see below
 //
+// Without ssl-ca, VERIFY_CA verifies the host name too, except on a Unix socket.
+//
 // The files are read again for each new connection. The driver's parameter tls, and JDBC's sslMode, useSSL, requireSSL
 // and verifyServerCertificate, are understood too, and the strictest of them wins. The Store passes timeout, compress,
 // serverPubKey, connectionAttributes and the parameters that allow authentication methods on to the driver. It ignores
