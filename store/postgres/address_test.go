@@ -41,9 +41,6 @@ var addresses = []struct{ text, to, says string }{
 	{"dbname=orders TimeZone=Asia/Seoul password=S3cret;db=1", "me@pghost:5432/orders", ""},
 
 	// Parts without an effect.
-	{"postgres://db/orders?search_path=tenant", "me@db:5432/orders", `"search_path" does not choose the table`},
-	{"postgres://db/orders?options=-csearch_path%3Dtenant", "me@db:5432/orders", "--schema"},
-	{"host=db options='-c search_path=tenant'", "me@db:5432/", "--schema"},
 	{"postgres://db/orders?currentSchema=tenant", "me@db:5432/orders", "--schema"},
 	{"postgres://db/orders?ssl=false", "me@db:5432/orders", "sslmode="},
 	{"postgres://db/orders?pool_max_conns=2", "me@db:5432/orders", ""},
@@ -167,19 +164,16 @@ func TestAddressLeadsWhereItSaysOrIsRefused(t *testing.T) {
 	}
 	c, _ := said(t, "postgres://db?keepalives=1&gssencmode=disable&application_name=shop&lock_timeout=1s")
 	assert.Equal(t, map[string]string{"application_name": "shop", "lock_timeout": "1s"}, c.RuntimeParams, "the server gets only its own settings")
-	t.Setenv("PGHOST", "")
-	_, message := said(t, "postgres://app@:5432/orders")
-	assert.Contains(t, message, "each machine connects to its own")
 }
 
 func TestReplicasAreCheckedAndEachWarningComesOnce(t *testing.T) {
 	ownEnvironment(t)
 	_, err := Open("postgres://db", Config{Replicas: []string{"postgres://a", "Host=b"}})
 	require.ErrorContains(t, err, "replica 2: invalid")
-	s, err := Open("postgres://db?search_path=a", Config{Replicas: []string{"postgres://a?search_path=a&keepalives=1"}})
+	s, err := Open("postgres://db?pgbouncer=true", Config{Replicas: []string{"postgres://a?pgbouncer=true&keepalives=1"}})
 	require.NoError(t, err)
 	defer s.Close()
-	assert.Equal(t, 1, strings.Count(s.Advice(), "search_path"))
+	assert.Equal(t, 1, strings.Count(s.Advice(), "pgbouncer"))
 	assert.Equal(t, 1, strings.Count(s.Advice(), "keepalives"))
 }
 

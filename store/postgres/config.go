@@ -20,6 +20,10 @@ type Config struct {
 	// Schema and Table name the lock table, and default to "leasehold" and "leases". Both names are taken literally.
 	// [Store.EnsureSchema] and the function [Schema] refuse to create a table under a name that is clearly a mistake,
 	// such as a Table of "leasehold.leases" or one in quotes. Schema can have up to 63 bytes, and Table up to 57.
+	//
+	// A search_path never chooses the table. If the connection string, PGOPTIONS or a service has one that seems to
+	// separate tenants, [Open] and [New] therefore require one of these fields. A path with only public or leasehold, or
+	// the server's default, needs neither. A path that is set on the role or with SET is not detected.
 	Schema string
 	Table  string
 

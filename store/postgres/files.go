@@ -17,6 +17,23 @@ func (a *address) namedFile(key string) string {
 	return cmp.Or(a.param(key), os.Getenv("PG"+strings.ToUpper(key)))
 }
 
+// serviceFile returns the file in which the driver looks for a service.
+func (a *address) serviceFile() string {
+	const name = ".pg_service.conf"
+	if named := a.namedFile("servicefile"); named != "" {
+		return named
+	}
+
+	if runtime.GOOS == "windows" {
+		preferred := filepath.Join(os.Getenv("APPDATA"), "postgresql", name)
+		if _, err := os.Stat(preferred); err == nil {
+			return preferred
+		}
+	}
+	home, _ := os.UserHomeDir()
+	return filepath.Join(home, name)
+}
+
 // adviceOnEncoding returns advice if a file that the driver reads has a byte order mark, and otherwise "". The driver's
 // errors do not name that cause.
 func (a *address) adviceOnEncoding() string {
@@ -29,7 +46,7 @@ func (a *address) adviceOnEncoding() string {
 	var files []string
 	add := func(key, byDefault string) { files = append(files, cmp.Or(a.namedFile(key), byDefault)) }
 	if a.usesService() {
-		add("servicefile", filepath.Join(home, ".pg_service.conf"))
+		files = append(files, a.serviceFile())
 	}
 	if a.authorityFile() == "" { // otherwise the driver gets a copy without a mark
 		add("sslrootcert", filepath.Join(certificates, "root.crt"))

@@ -134,6 +134,30 @@ func TestNestedCallDoesNotChangeItsTable(t *testing.T) {
 	}
 }
 
+func TestNestedCallNeedsNoFlagForASearchPathThatItsRunHasSettled(t *testing.T) {
+	clearLibpq(t)
+	const target = "postgres://app@db/orders?search_path=globex"
+	for _, test := range []struct {
+		calls []string
+		want  string // the schema and the table of the last call
+	}{
+		{[]string{"--schema leasehold", ""}, "leasehold."},
+		{[]string{"--table leases", "", ""}, "leasehold."},
+		{[]string{"--schema globex", "--table="}, "leasehold."},
+		{[]string{"--schema globex", "--schema globex"}, "globex."},
+		{[]string{"--table t", "--table t"}, ".t"},
+	} {
+		s, err := nest(t, target, test.calls...)
+		require.NoError(t, err, test.calls)
+		assert.Equal(t, test.want, s.Config().Schema+"."+s.Config().Table, test.calls)
+	}
+
+	_, err := nest(t, target, "--schema globex", "")
+	require.ErrorContains(t, err, "repeat them")
+	_, err = nest(t, target, "--schema leasehold", "--store postgres://app@db/billing?search_path=globex")
+	require.ErrorContains(t, err, "search_path", "the run says nothing about another store")
+}
+
 func TestNestedCallKeepsTheReplicas(t *testing.T) {
 	clearLibpq(t)
 	const (
