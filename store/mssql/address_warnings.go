@@ -82,25 +82,12 @@ func (a *address) warnOfDifferences(params []dsn.Param, isURL bool) {
 		a.warnings.Add(dsn.Warning("unlike ADO.NET, the driver ignores Integrated Security and Trusted_Connection",
 			"on Windows, name no user; elsewhere, write authenticator=krb5, or give a user and a password"))
 	}
-	if c.FailOverPartner != "" {
-		a.warnOfFailoverPartner()
-	}
-}
 
-// warnOfFailoverPartner is the part of warnOfDifferences for a string that names a failover partner.
-func (a *address) warnOfFailoverPartner() {
-	c := a.config
 	if !isIP(c.FailOverPartner) && strings.ContainsAny(c.FailOverPartner, `:,\`) {
 		a.warnings.Add(dsn.Warning(
 			"unlike ADO.NET, the driver takes all of Failover Partner for the name of a host, "+
 				"so it never reaches the partner",
 			"write failoverpartner=HOST and failoverport=PORT",
-		))
-	}
-	if c.TLSConfig != nil && !c.TLSConfig.InsecureSkipVerify && !c.HostInCertificateProvided {
-		a.warnings.Add(dsn.Warning(
-			"unlike ADO.NET, the driver checks the failover partner's certificate against the name of the first server",
-			"give both certificates a common host name, and write it as hostNameInCertificate",
 		))
 	}
 }

@@ -33,8 +33,9 @@ type Config struct {
 	// Each connection string must name a database and have ApplicationIntent=ReadOnly, because a secondary may redirect
 	// other connections to the primary. Each secondary must be readable, which is not the default.
 	//
-	// A node inherits nothing from the primary's connection string, so repeat the user, the database and encrypt. If the
-	// primary requires encryption, Open rejects a node that uses Password or PasswordFile but does not set encrypt.
+	// A node inherits nothing from the primary's connection string, so repeat the user, the database and the TLS
+	// parameters. If the primary is encrypted or verified, a node on a loopback host that shares its password must set
+	// encrypt.
 	Replicas   []string
 	ReplicaDBs []*sql.DB
 

@@ -57,7 +57,8 @@ func TestDiagnoseChecksTheConnection(t *testing.T) {
 		f := findings(t, ready(t, sim, "encrypt=true", "TrustServerCertificate=true"))["encryption"]
 		assert.Equal(t, store.Finding{Check: "encryption", Found: "requests are encrypted"}, f)
 
-		forced, err := mssql.OpenSim(sim.Wire.DSN("sa", "x", "database="+sim.Node.Database()), mssql.Config{})
+		loopback := simtest.Run(t, mssqlsim.Options{Wire: tds.Options{Encryption: tds.EncryptionRequired}})
+		forced, err := mssql.Open(withoutMode(loopback), mssql.Config{})
 		require.NoError(t, err)
 		defer forced.Close()
 		assert.Contains(t, findings(t, forced)["encryption"].Found, "certificate is not checked")

@@ -62,8 +62,8 @@ func TestReplicaDoesNotGetThePasswordWithLessProtection(t *testing.T) {
 			[]string{"app@tcp(b)/d?sslaccept=strict", "app@tcp(b)/d?tls=preferred", "app@unix(/run)/d", "app:own@tcp(b)/d"},
 		},
 		{
-			"Server=a;Uid=app;Encrypt=True", "Server=a;Uid=app", "Server=b;Uid=app",
-			[]string{"Server=b;Encrypt=True", "Server=b;Encrypt=disable", "Server=b;Uid=app;Pwd=own"},
+			"Server=a;Uid=app", "Server=a;Uid=app;Encrypt=disable", "Server=localhost;Uid=app",
+			[]string{"Server=b", "Server=localhost;Encrypt=disable", "Server=localhost;Uid=app;Pwd=own"},
 		},
 	} {
 		open := func(primary, replica string, password secret.Source) error {

@@ -18,7 +18,7 @@ import (
 
 // SQLServer describes SQL Server, Azure SQL and Babelfish.
 var SQLServer = &Kind{
-	form:    "sqlserver://USER@HOST?database=NAME",
+	form:    "sqlserver://USER@HOST?database=NAME&encrypt=true",
 	Dialect: dsn.SQLServer,
 	native:  regexp.MustCompile(`(?is)^(odbc:)?([\w ]+=.*;\s*)?(server|data source|addr|address|network address)\s*=`),
 	open: func(address string, cfg Config) (Store, error) {
