@@ -77,7 +77,7 @@ func callPath(ctx context.Context) iter.Seq2[*Guard, context.Context] {
 			if g == nil || !yield(g, ctx) {
 				return
 			}
-			ctx = g.parentContext()
+			ctx = g.parentContext() //nolint:fatcontext // this walks up, and derives no context
 		}
 	}
 }
