@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -73,8 +74,21 @@ func LockName(name string) string {
 	return name[len(store.Records):strings.LastIndex(name, tickSeparator)]
 }
 
-// LastTick returns the latest tick of a job whose row is still in the store, and false if there is none.
+// LastTick returns the tick of a job that was taken last, and false if none is known. The row of a tick expires at most a
+// day after the next tick, so for a job that has stopped running, LastTick asks the history.
 func LastTick(ctx context.Context, st store.Inspector, job string) (last TakenTick, found bool, _ error) {
+	last, found, err := lastTickInRows(ctx, st, job)
+	if found || err != nil {
+		return last, found, err
+	}
+
+	runs, err := recordsOf(ctx, st, job)
+	slices.SortFunc(runs, newestFirst)
+	run, found := History(runs).find(func(r Run) bool { return !r.Tick.IsZero() })
+	return TakenTick{At: run.Tick, Run: run.Owner}, found, err
+}
+
+func lastTickInRows(ctx context.Context, st store.Inspector, job string) (last TakenTick, found bool, _ error) {
 	for row, err := range st.List(ctx, ticksOf(job)) {
 		if err != nil {
 			return TakenTick{}, false, err
