@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
 	"github.com/aaravsoft/leasehold/internal/client/progress"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
@@ -169,5 +170,5 @@ func (c *Client) leftBehind() []error {
 }
 
 func cleanupTimedOut(name string) error {
-	return fmt.Errorf("%q: cleanup after a failed Lock timed out", name)
+	return fmt.Errorf("%q: cleanup after a failed Lock timed out", jobs.LockName(name))
 }

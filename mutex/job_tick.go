@@ -94,6 +94,7 @@ func (s *tickStart) attemptUntilDecided(ctx context.Context, o options) (r resul
 		case !refused:
 			return r, late
 		case jobs.MayTakeTick(held, s.takeLimit()) && waited < max(storeWait, s.takeLimit()):
+			// Look again, because only the tick's row can show whether the holder does the work.
 		default:
 			if err := s.tick.TakenByHold(held, o.minHold, time.Now()); err != nil {
 				return result{err: err}, late
@@ -208,7 +209,7 @@ func (s *tickStart) takeTick(ctx context.Context, o options, job result) error {
 		return s.takenError(ctx, o, held.Lease)
 	}
 	if got.err != nil {
-		return got.err
+		return fmt.Errorf("taking the tick of %v: %w", s.tick, got.err)
 	}
 
 	// The job's lock must know of the tick before it is checked. Otherwise its loss could go unnoticed by both.

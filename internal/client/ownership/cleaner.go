@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
 	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
@@ -123,7 +124,7 @@ func (c *Cleaner) Errors() (errs []error) {
 
 	for _, o := range c.unreleased() {
 		why := cmp.Or(o.why, errNoResponse)
-		errs = append(errs, fmt.Errorf("%q: the release is not confirmed: %w", o.tracker.claim.Name, why))
+		errs = append(errs, fmt.Errorf("%q: the release is not confirmed: %w", jobs.LockName(o.tracker.claim.Name), why))
 	}
 	return errs
 }
