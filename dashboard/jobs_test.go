@@ -60,6 +60,27 @@ func TestPageFollowsTheLifeOfAJob(t *testing.T) {
 	})
 }
 
+type hourly struct{}
+
+func (hourly) Next(t time.Time) time.Time { return t.Truncate(time.Hour).Add(time.Hour) }
+
+func TestPageShowsAScheduledJobButNotItsTicks(t *testing.T) {
+	withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
+		page := func() string {
+			synctest.Wait()
+			return words(get(dashboard.Handler(st, dashboard.Config{}), "/"))
+		}
+		_, err := locks.OncePerTick(t.Context(), "report", hourly{}, func(context.Context) error {
+			assert.Regexp(t, `1 held .* report running`, page())
+			assert.NotContains(t, page(), "@")
+			return nil
+		})
+		require.NoError(t, err)
+		assert.Equal(t, 1, strings.Count(page(), "report"))
+		assert.Contains(t, page(), "report succeeded")
+	})
+}
+
 func TestNameThatNeverRanIsAJobOnlyWhilePaused(t *testing.T) {
 	withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
 		h := dashboard.Handler(st, dashboard.Config{})

@@ -112,6 +112,29 @@ func TestWaitsAndHoldsAreMeasuredByClass(t *testing.T) {
 	})
 }
 
+type hourly struct{}
+
+func (hourly) Next(t time.Time) time.Time { return t.Truncate(time.Hour).Add(time.Hour) }
+
+func TestScheduledJobIsMeasuredAsOneLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, otelleasehold.WithClass(func(name string) string { return name }))
+		g, err := r.Lock(t.Context(), "report", mutex.WithSchedule(hourly{}))
+		require.NoError(t, err)
+		assert.Subset(t, r.collect(), series{"locks{class=report,state=held}": 1})
+		require.NoError(t, g.Unlock())
+		_, err = r.Lock(t.Context(), "report", mutex.WithSchedule(hourly{}))
+		require.ErrorIs(t, err, mutex.ErrHeld)
+
+		measured := r.collect()
+		assert.Contains(t, measured, "wait.duration{class=report,result=refused}")
+		for name := range measured {
+			assert.NotContains(t, name, "@")
+		}
+		assert.Len(t, r.spans.Ended(), 3)
+	})
+}
+
 func TestSetHasTheClassOfItsLabel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, otelleasehold.WithClass(otelleasehold.Match("exports", "tenants")))

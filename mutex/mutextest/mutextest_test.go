@@ -70,6 +70,40 @@ func TestKit(t *testing.T) {
 	}
 }
 
+type hourly struct{}
+
+func (hourly) Next(t time.Time) time.Time { return t.Truncate(time.Hour).Add(time.Hour) }
+
+func TestScheduledJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		kit := mutextest.New(t, mutex.Config{})
+		start := func(fn func(context.Context) error) (bool, error) {
+			return kit.Client.OncePerTick(t.Context(), "job", hourly{}, fn)
+		}
+
+		release := kit.Hold("job")
+		_, err := start(nothing)
+		require.ErrorIs(t, err, mutex.ErrHeld)
+		release()
+
+		end := kit.Outage()
+		_, err = start(nothing)
+		require.ErrorIs(t, err, mutex.ErrUnavailable)
+		end()
+
+		ran, err := start(func(ctx context.Context) error {
+			kit.Lose("job")
+			return ctx.Err()
+		})
+		require.True(t, ran)
+		require.ErrorIs(t, err, mutex.ErrLost)
+
+		ran, err = start(nothing)
+		require.NoError(t, err)
+		require.False(t, ran, "a run that has lost its lock keeps the tick")
+	})
+}
+
 func TestLoseAcceptsTheNameOfASemaphore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kit := mutextest.New(t, mutex.Config{})

@@ -381,6 +381,23 @@ func TestTickNamesItsRun(t *testing.T) {
 		})
 	}
 
+	bubble(t, "the history still knows the last tick when its row is gone", func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(Config{})
+		require.True(t, startHourly(t, c))
+		r.sleepUntil(time.Hour)
+		require.True(t, startHourly(t, c))
+		want := jobs.TakenTick{At: time.Now().UTC(), Run: history(t, c, "job")[0].Owner}
+
+		r.sleepUntil(48 * time.Hour)
+		require.NoError(t, c.Do(t.Context(), "job", works(0, nil), WithHistory(time.Hour)))
+		require.Zero(t, r.live(t, store.Records+"job @"))
+		last, found, err := jobs.LastTick(t.Context(), r.mem, "job")
+		require.NoError(t, err)
+		assert.True(t, found)
+		assert.Equal(t, want, last)
+	})
+
 	bubble(t, "a run with a longer TTL has not crashed", func(t *testing.T) {
 		r := newRig(t)
 		defer mustLock(t, r.client(Config{}), "job", WithSchedule(everyHour), WithTTL(10*time.Minute)).Unlock()
@@ -460,6 +477,14 @@ func TestOnlyTheLockOfTheJobIsVisible(t *testing.T) {
 		err := c.Close(t.Context())
 		require.ErrorIs(t, err, ErrLost)
 		assert.NotContains(t, err.Error(), " @ ")
+	})
+
+	bubble(t, "Close, if the tick's row cannot be released", func(t *testing.T) {
+		r := newRig(t)
+		c := r.client(Config{})
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Release, Name: r.tickRow(), Fail: downError(errDown)})
+		require.True(t, startHourly(t, c))
+		assert.ErrorContains(t, c.Close(t.Context()), `"job": the release is not confirmed`)
 	})
 
 	bubble(t, "the tick's renewals end when the job's lock is lost", func(t *testing.T) {

@@ -1,0 +1,93 @@
+package jobs
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/store"
+)
+
+func TestExplainSkip(t *testing.T) {
+	const owner = "web1/aaaaaaaaaaaaaaaa"
+	const hold, ttl = time.Hour, 30 * time.Second
+	done, broken := store.FinishedOwner(owner), store.BrokenOwner(owner)
+
+	// row returns a row that was acquired and last renewed so long ago, and lasts for two holds.
+	row := func(owner string, acquired, renewed time.Duration) *store.HeldError {
+		return &store.HeldError{Lease: store.Lease{
+			Name: "report", Owner: owner, Acquired: noon.Add(-acquired), Renewed: noon.Add(-renewed),
+			Expires: noon.Add(2*hold - acquired), Left: 2*hold - acquired,
+		}}
+	}
+	plain := row(owner, time.Minute, 0)
+	plain.Lease.Expires, plain.Lease.Left = noon.Add(ttl), ttl
+	paused := row(done, 0, 0)
+	paused.Lease.Metadata = "[paused by ada]"
+	reserved := row(owner, hold, 0)
+	reserved.Reserved = true
+	taken := func(held *store.HeldError) error { return Tick{}.TakenBy("report", held.Lease) }
+
+	once := Start{MinHold: hold}
+	slots := Start{MinHold: hold, Slots: 2}
+	thorough := Start{MinHold: hold, Thorough: true}
+	scheduled := Start{Scheduled: true}
+	both := Start{Scheduled: true, MinHold: hold}
+
+	for name, c := range map[string]struct {
+		start    Start
+		err      error
+		recorded Outcome
+		want     Reason
+		looksUp  bool
+	}{
+		"a run is working":              {once, row(owner, hold-1, ttl-1), "", SkipTaken, false},
+		"a run has ended":               {once, row(done, hold-1, time.Minute), "", SkipTaken, false},
+		"an earlier run is working":     {once, row(owner, hold, 0), "", SkipOverdue, false},
+		"an earlier run has ended":      {once, row(done, hold, 0), "", SkipEarlierHold, false},
+		"an earlier run fills a slot":   {slots, row(owner, hold, 0), "", SkipTaken, false},
+		"an earlier hold fills a slot":  {slots, row(done, hold, 0), "", SkipEarlierHold, false},
+		"no renewal and no record":      {once, row(owner, ttl, ttl), "", SkipCrashed, true},
+		"a run with a longer TTL":       {once, row(owner, ttl, ttl), Running, SkipTaken, true},
+		"a run that could not release":  {once, row(owner, ttl, ttl), Failed, SkipTaken, true},
+		"a plain lock":                  {once, plain, "", SkipOtherWork, true},
+		"a run with a shorter hold":     {once, plain, Running, SkipTaken, true},
+		"a crash with a shorter hold":   {once, plain, Unfinished, SkipCrashed, true},
+		"a waiter is next":              {once, reserved, "", SkipOtherWork, true},
+		"a pause":                       {thorough, paused, "", SkipOperator, false},
+		"a broken lock":                 {once, row(broken, 0, 0), "", SkipOperator, false},
+		"a crash with a shorter TTL":    {thorough, row(owner, 0, 0), Unfinished, SkipCrashed, true},
+		"an end that was not recorded":  {thorough, row(done, 0, 0), Unfinished, SkipTaken, true},
+		"an overdue run has crashed":    {thorough, row(owner, hold, 0), Unfinished, SkipOverdue, true},
+		"the tick's run is working":     {both, taken(row(owner, hold, 0)), "", SkipTaken, false},
+		"the tick's run has ended":      {both, taken(row(done, hold, hold)), "", SkipTaken, false},
+		"the tick's run has crashed":    {scheduled, taken(row(owner, ttl, ttl)), Unfinished, SkipCrashed, true},
+		"no tick, but a run is working": {scheduled, row(owner, 0, 0), Running, SkipOverdue, true},
+		"no tick, but a run has ended":  {scheduled, row(done, 0, 0), "", SkipEarlierHold, false},
+		"no tick, and no run":           {scheduled, plain, "", SkipOtherWork, true},
+		"the tick is over":              {scheduled, &TickOverError{}, "", SkipTooLate, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				lookedUp := false
+				c.start.TTL = ttl
+				c.start.RunOf = func(context.Context, store.Lease) (Run, bool) {
+					lookedUp = true
+					return Run{Outcome: c.recorded}, c.recorded != ""
+				}
+
+				skip, refused := c.start.Explain(t.Context(), c.err)
+				require.True(t, refused)
+				assert.Equal(t, c.want, skip.Reason)
+				assert.Equal(t, c.looksUp, lookedUp)
+			})
+		})
+	}
+
+	_, refused := once.Explain(t.Context(), store.ErrUnavailable)
+	assert.False(t, refused)
+}
