@@ -130,7 +130,7 @@
 // # Job history
 //
 // The hidden-records rule. The runs of jobs are recorded in rows whose names begin with [Records]. A store treats these rows like
-// leases, except that List leaves them out unless its prefix begins with Records. No lock depends on them. This rule is optional:
-// a client tests it by writing one short-lived record. If the store lists or refuses that record, the client writes no others,
-// unless the program has asked for a history.
+// leases, except that List leaves them out unless its prefix begins with Records. The row that marks a tick of a schedule as taken
+// has such a name too. This rule is optional unless a program uses schedules: a client tests it by writing one short-lived record.
+// If the store lists or refuses that record, the client writes no others, unless a job has a schedule or has asked for a history.
 package store

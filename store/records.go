@@ -2,7 +2,7 @@ package store
 
 import "strings"
 
-// Records is the prefix of the names of the rows that record the runs of jobs.
+// Records is the prefix of the names of the rows that record the runs and the ticks of jobs.
 //
 // It begins with the prefix of next-waiter rows, because every client of the table hides such rows and rejects such
 // names. A no-break space follows for two reasons. No lock's name begins with white space, so no next-waiter row has this

@@ -1,6 +1,6 @@
-// Package jobs implements what a scheduled job needs besides its lock: the history of its runs, and pauses.
+// Package jobs implements what a scheduled job needs besides its lock: its ticks, the history of its runs, and pauses.
 //
-// A lock alone cannot tell an operator whether last night's run succeeded, because its row disappears. Both features
+// A lock alone cannot tell an operator whether last night's run succeeded, because its row disappears. These features
 // are therefore stored as additional rows of the lock table. They need no schema change, and they work on every store.
 //
 // # Example
@@ -26,7 +26,7 @@
 //
 // # Files
 //
-//   - record.go and pause.go define the two stored formats, and redact.go removes credentials from a record.
+//   - record.go and pause.go define the formats of records and pauses, and redact.go removes credentials from a record.
 //   - recorder.go writes records, with pacer.go for outages, prune.go for old records, and support.go for stores that
 //     do not support them.
 //   - history.go reads records, and run.go describes one run. history_slots.go joins the slots of a job, and
@@ -34,5 +34,6 @@
 //   - slots.go decides which names are the slots of a job.
 //   - operator.go pauses and resumes one name, and operator_slots.go does so for all slots of a job. operator_records.go
 //     adds the operator's actions to the history.
-//   - jobs.go has the rules for a scheduled run that package mutex and the CLI share.
+//   - tick.go finds the tick of a schedule to which a start belongs, and tick_row.go defines the row that marks it as taken.
+//   - skip.go decides why a start is skipped, and jobs.go has the other rules that package mutex and the CLI share.
 package jobs
