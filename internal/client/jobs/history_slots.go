@@ -75,8 +75,10 @@ func groupByJob(byName map[string][]Run) map[string][]string {
 	counts := map[string]int{}
 	for _, runs := range byName {
 		for _, r := range runs {
-			job := r.job()
-			counts[job] = max(counts[job], slotCount(job, []Run{r}))
+			if r.Slots > 1 {
+				job := r.job()
+				counts[job] = max(counts[job], r.Slots)
+			}
 		}
 	}
 
