@@ -78,6 +78,9 @@ func runScript(t *testing.T, file string) {
 			env.Setenv("LEASEHOLD_STORE", "sqlite:"+filepath.Join(env.WorkDir, "leases.db"))
 			env.Setenv("LEASEHOLD_HELD", "")
 			env.Setenv("TZ", "UTC")
+			daily, tick := recentSchedule()
+			env.Setenv("DAILY", daily)
+			env.Setenv("TICK", tick.Format(time.RFC3339))
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){

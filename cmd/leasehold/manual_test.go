@@ -24,17 +24,22 @@ var (
 	shellWord = regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`)
 )
 
+// shellWords splits a command line into its arguments.
+func shellWords(line string) []string {
+	words := shellWord.FindAllString(line, -1)
+	for i, word := range words {
+		words[i] = strings.Trim(word, `"'`)
+	}
+	return words
+}
+
 // invocations returns the arguments of every call of the CLI in the shell samples of a page.
 func invocations(t *testing.T, page string) (all [][]string) {
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)
 	for _, block := range shellBlock.FindAllStringSubmatch(strings.ReplaceAll(string(text), "\r\n", "\n"), -1) {
 		for _, found := range invocation.FindAllStringSubmatch(block[1], -1) {
-			args := shellWord.FindAllString(found[1], -1)
-			for i, arg := range args {
-				args[i] = strings.Trim(arg, `"'`)
-			}
-			all = append(all, args)
+			all = append(all, shellWords(found[1]))
 		}
 	}
 	return all

@@ -16,6 +16,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/job"
 	"github.com/aaravsoft/leasehold/internal/client/jobs"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
@@ -134,7 +135,9 @@ func TestSkipForAWaitingPauseIsNotSilent(t *testing.T) {
 		var said strings.Builder
 		a := &app{notices: display.NewNotices(&said)}
 		held := &store.HeldError{Reserved: true, Lease: store.Lease{Name: "job", Owner: owner}}
-		a.tellSkipped(runOptions{heldCode: 0}, "", held, held)
+		noRun := func(context.Context, store.Lease) (jobs.Run, bool) { return jobs.Run{}, false }
+		skip, _ := jobs.Start{RunOf: noRun}.Explain(t.Context(), held)
+		a.tellSkipped(runOptions{heldCode: 0}, &job.SkipError{Skip: skip, Err: held})
 		a.notices.Flush()
 		assert.Equal(t, want, said.String())
 	}

@@ -32,7 +32,7 @@ func TestScheduledTaskRecipe(t *testing.T) {
 	}
 	self := must(os.ReadFile(must(os.Executable())))
 	locks := filepath.Join(drive, "a&b.db")
-	batch := strings.NewReplacer(find(`set "LEASEHOLD_STORE=(.*)"`), "sqlite:"+locks, "\n", "\r\n").Replace(find("(?s)(@echo off.*?)```"))
+	batch := strings.NewReplacer(find(`set "LEASEHOLD_STORE=(.*)"`), "sqlite:"+locks, "\n", "\r\n").Replace(withRecentSchedule(find("(?s)(@echo off.*?)```")))
 	install(`Report Jobs\nightly.cmd`, []byte(batch))
 	install(`Report Jobs\report.exe`, self)
 	install(`Program Files\leasehold\leasehold.exe`, self)

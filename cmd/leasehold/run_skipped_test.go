@@ -13,46 +13,49 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-func TestSkippedTickIsReportedOnlyAfterACrash(t *testing.T) {
+func TestSkipIsSilentOnlyIfItIsRoutine(t *testing.T) {
 	const owner = "web1/aaaaaaaaaaaaaaaa"
-	refusal := func(owner string, sinceRenewal time.Duration) *store.HeldError {
-		began := time.Now().Add(-sinceRenewal)
-		return &store.HeldError{Lease: store.Lease{
-			Name: "report", Owner: owner, Acquired: began, Renewed: began, Expires: began.Add(time.Hour), Left: time.Hour - sinceRenewal,
-		}}
+	now := time.Now()
+	held := &store.HeldError{Lease: store.Lease{
+		Name: "report", Owner: owner, Acquired: now, Renewed: now, Expires: now.Add(time.Hour), Left: time.Hour,
+	}}
+	tick := jobs.Tick{At: time.Date(2027, time.January, 5, 3, 0, 0, 0, time.UTC)}
+	taken := &jobs.TickTakenError{Tick: tick, Run: owner, Held: held}
+	skip := func(reason jobs.Reason, err error) *job.SkipError {
+		return &job.SkipError{Skip: jobs.Skip{Reason: reason, Held: held}, Err: err}
 	}
-	fresh := refusal(owner, 29*time.Second)
-	stale := refusal(owner, 30*time.Second)
-	done := refusal(store.FinishedOwner(owner), time.Minute)
-	ended := func(held *store.HeldError, outcome jobs.Outcome) error {
-		return &job.FinishedError{HeldError: held, Run: jobs.Run{Owner: owner, Outcome: outcome}}
-	}
+	tooLate := &job.SkipError{Skip: jobs.Skip{Reason: jobs.SkipTooLate}, Err: &jobs.TickOverError{Tick: tick}}
+	recurring := job.Job{Name: "report", MinHold: time.Hour}
+	waiting := job.Job{Name: "report", MinHold: time.Hour, Wait: time.Minute}
 
 	for name, test := range map[string]struct {
-		held    *store.HeldError
-		err     error
-		crashed bool
+		job     job.Job
+		skip    *job.SkipError
+		want    string
+		serious bool // --quiet prints it too
 	}{
-		"crashed":                             {stale, ended(stale, jobs.Unfinished), true},
-		"crashed, with a shorter TTL":         {fresh, ended(fresh, jobs.Unfinished), true},
-		"crashed, without a record":           {stale, stale, true},
-		"running, without a record":           {fresh, fresh, false},
-		"running, with a longer TTL":          {stale, &job.RunningError{HeldError: stale}, false},
-		"failed, and could not release":       {stale, ended(stale, jobs.Failed), false},
-		"finished, without a record":          {done, done, false},
-		"finished, without a recorded result": {done, ended(done, jobs.Unfinished), false},
+		"a plain lock is held":       {job.Job{}, skip(jobs.SkipOtherWork, held), `^$`, false},
+		"a run has the hold":         {recurring, skip(jobs.SkipTaken, held), `^$`, false},
+		"a run has the tick":         {waiting, skip(jobs.SkipTaken, taken), `^$`, false},
+		"the wait has ended":         {waiting, skip(jobs.SkipTaken, held), `: gave up after 1m: "report" is held`, false},
+		"an operator has the name":   {recurring, skip(jobs.SkipOperator, held), `web1`, false},
+		"the tick's run has crashed": {recurring, skip(jobs.SkipCrashed, taken), `web1 has taken the tick of 2027-01-05T03:00:00Z; its run`, true},
+		"an earlier run still works": {recurring, skip(jobs.SkipOverdue, held), `web1.*; the previous run is still working`, true},
+		"other work has the name":    {recurring, skip(jobs.SkipOtherWork, held), `may not run on any instance`, true},
+		"the tick is over":           {waiting, tooLate, `^leasehold: "report": the tick of 2027-01-05T03:00:00Z .*too long ago`, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var said strings.Builder
-			a := &app{notices: display.NewNotices(&said)}
-			a.tellSkipped(runOptions{Job: job.Job{MinHold: time.Hour, TTL: 30 * time.Second}}, "", test.held, test.err)
-			a.notices.Flush()
-
-			if test.crashed {
-				assert.Contains(t, said.String(), "probably crashed")
-			} else {
-				assert.Empty(t, said.String())
+			said := func(level display.Level) string {
+				var text strings.Builder
+				a := &app{notices: display.NewNotices(&text)}
+				a.notices.Level = level
+				a.tellSkipped(runOptions{Job: test.job}, test.skip)
+				a.notices.Flush()
+				return text.String()
 			}
+
+			assert.Regexp(t, test.want, said(display.Normal))
+			assert.Equal(t, test.serious, said(display.Quiet) != "")
 		})
 	}
 }

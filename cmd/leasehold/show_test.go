@@ -55,7 +55,7 @@ func TestShowNamesWhoIsNext(t *testing.T) {
 		require.NoError(t, err)
 		_, err = st.Acquire(t.Context(), store.Claim{Name: "job", Owner: store.NewOwner("web2"), TTL: time.Hour, Waits: true, Waited: time.Minute})
 		require.ErrorIs(t, err, store.ErrHeld)
-		require.NoError(t, a.showAsText(l, a.nextInLine(t.Context(), st, t.Errorf, l)["job"], nil))
+		require.NoError(t, a.showAsText(l, a.nextInLine(t.Context(), st, t.Errorf, l)["job"], nil, nil))
 		assert.Regexp(t, `\nNext +web2 \(waiting for 1m\)\n`, contents(t, a.stdout))
 
 		time.Sleep(store.PlaceTTL)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"os"
 	"os/exec"
 	"runtime"
@@ -145,9 +146,28 @@ func TestServiceSampleAcceptsAStoppedStandby(t *testing.T) {
 	assert.Contains(t, strings.Fields(accepted), strconv.Itoa(standby.code))
 }
 
-// A run may wait for the database for half of its minimum hold, so only the other half can absorb a late timer.
-func TestTimerSampleOutlastsALateTimer(t *testing.T) {
-	const defaultAccuracy = time.Minute // see AccuracySec in systemd.timer(5)
-	hold := excerpt(t, repositoryFile("examples/schedulers.md"), `ExecStart=.* --min-hold (\S+)`)
-	assert.Greater(t, must(time.ParseDuration(hold))/2, defaultAccuracy)
+func TestTimerSampleSaysWhyAStartIsSkipped(t *testing.T) {
+	t.Parallel()
+	page := withRecentSchedule(repositoryFile("examples/schedulers.md"))
+	args := shellWords(excerpt(t, page, `ExecStart=\S+ (.* --) `) + " true")
+	f := fleetOnFile(t)
+	f.tool(args...)
+
+	code, _, journal := inProcess(t, f.env, args...)
+	assert.Equal(t, excerpt(t, page, `SuccessExitStatus=(.*)`), strconv.Itoa(code))
+	assert.Contains(t, journal, "has taken the tick")
+}
+
+func TestContainerSampleRunsATickOnce(t *testing.T) {
+	t.Parallel()
+	page := withRecentSchedule(repositoryFile("examples/schedulers.md"))
+	var entrypoint []string
+	require.NoError(t, json.Unmarshal([]byte(excerpt(t, page, `ENTRYPOINT (.*)`)), &entrypoint))
+	args := append(entrypoint[1:], "echo", "ran")
+	f := fleetOnFile(t)
+	assert.Equal(t, "ran\n", f.tool(args...))
+
+	code, output, _ := inProcess(t, f.env, args...)
+	assert.Equal(t, codeHeld, code)
+	assert.Empty(t, output)
 }

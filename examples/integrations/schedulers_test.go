@@ -10,17 +10,16 @@ import (
 	"github.com/go-co-op/gocron/v2"
 	"github.com/jonboulle/clockwork"
 	"github.com/robfig/cron/v3"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/mutex"
-	"github.com/aaravsoft/leasehold/mutex/mutextest"
 	"github.com/aaravsoft/leasehold/store/memory"
 )
 
 const (
 	schedule = "* * * * *" // each minute
 	interval = time.Minute
-	hold     = 5 * time.Second
 	ticks    = 50
 )
 
@@ -49,27 +48,17 @@ func (i instance) job() {
 // TestSchedulers runs three instances, whose clocks are up to a second apart, in fake time.
 func TestSchedulers(t *testing.T) {
 	for name, start := range map[string]func(t *testing.T, i instance) (stop func()){
-		"cron, Once": func(_ *testing.T, i instance) func() {
-			task := Once(i.locks, "report", hold, i.work)
-			return i.cron(cron.FuncJob(func() { _ = task(context.Background()) }))
+		"cron": func(t *testing.T, i instance) func() {
+			return i.cron(t, cron.FuncJob(i.task(t)))
 		},
-		"cron, CronOnce": func(_ *testing.T, i instance) func() {
-			return i.cron(CronOnce(i.locks, "report", hold, cron.DefaultLogger, cron.FuncJob(i.job)))
-		},
-		"gocron, Once": func(t *testing.T, i instance) func() {
-			return i.gocron(t, Once(i.locks, "report", hold, i.work))
-		},
-		"gocron, GocronOnce": func(t *testing.T, i instance) func() {
-			s, stop := i.startGocron(t)
-			_, err := GocronOnce(s, i.locks, "report", hold, gocron.CronJob(schedule, false), gocron.NewTask(i.job))
-			require.NoError(t, err)
-			return stop
+		"gocron": func(t *testing.T, i instance) func() {
+			return i.gocron(t, i.task(t))
 		},
 		"gocron, Elector": func(t *testing.T, i instance) func() {
 			elector := &GocronElector{}
 			ctx, cancel := context.WithCancel(t.Context())
 			go func() { _ = elector.Campaign(ctx, i.locks, "scheduler") }()
-			stop := i.gocron(t, i.work, gocron.WithDistributedElector(elector))
+			stop := i.gocron(t, i.job, gocron.WithDistributedElector(elector))
 			return func() { stop(); cancel() }
 		},
 	} {
@@ -95,40 +84,27 @@ func TestSchedulers(t *testing.T) {
 	}
 }
 
-func TestGocronJobsOfOneFunctionHaveSeparateLocks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		locks := mutextest.New(t, mutex.Config{}).Client
-		var exported sync.Map
-		export := func(shop string) { exported.Store(shop, true) }
-		s, stop := instance{}.startGocron(t)
-		defer stop()
-
-		shops := []string{"north", "south"}
-		for _, shop := range shops {
-			_, err := GocronOnce(s, locks, "export/"+shop, hold, gocron.CronJob(schedule, false), gocron.NewTask(export, shop))
-			require.NoError(t, err)
-		}
-		time.Sleep(interval + time.Second)
-
-		for _, shop := range shops {
-			_, ran := exported.Load(shop)
-			require.True(t, ran, shop)
-		}
-	})
-}
-
-func (i instance) work(context.Context) error {
-	i.job()
-	return nil
-}
-
-func (i instance) cron(job cron.Job) (stop func()) {
-	c := cron.New()
-	each, err := cron.ParseStandard(schedule)
-	if err != nil {
-		panic(err)
+// task returns a task that does the job once per tick.
+func (i instance) task(t *testing.T) func() {
+	each := parseSchedule(t)
+	return func() {
+		_, err := i.locks.OncePerTick(t.Context(), "report", each, func(context.Context) error {
+			i.job()
+			return nil
+		})
+		assert.NoError(t, err)
 	}
-	c.Schedule(aheadSchedule{each, i.ahead}, job)
+}
+
+func parseSchedule(t *testing.T) cron.Schedule {
+	each, err := cron.ParseStandard(schedule)
+	require.NoError(t, err)
+	return each
+}
+
+func (i instance) cron(t *testing.T, job cron.Job) (stop func()) {
+	c := cron.New()
+	c.Schedule(aheadSchedule{parseSchedule(t), i.ahead}, job)
 	c.Start()
 	return func() { <-c.Stop().Done() }
 }
@@ -143,19 +119,13 @@ func (s aheadSchedule) Next(now time.Time) time.Time {
 	return s.Schedule.Next(now.Add(s.ahead)).Add(-s.ahead)
 }
 
-func (i instance) gocron(t *testing.T, task func(context.Context) error, options ...gocron.SchedulerOption) (stop func()) {
-	s, stop := i.startGocron(t, options...)
-	_, err := s.NewJob(gocron.CronJob(schedule, false), gocron.NewTask(task))
-	require.NoError(t, err)
-	return stop
-}
-
-// startGocron starts a scheduler that has no jobs yet.
-func (i instance) startGocron(t *testing.T, options ...gocron.SchedulerOption) (s gocron.Scheduler, stop func()) {
+func (i instance) gocron(t *testing.T, task func(), options ...gocron.SchedulerOption) (stop func()) {
 	s, err := gocron.NewScheduler(append(options, gocron.WithClock(aheadClock{clockwork.NewRealClock(), i.ahead}))...)
 	require.NoError(t, err)
+	_, err = s.NewJob(gocron.CronJob(schedule, false), gocron.NewTask(task))
+	require.NoError(t, err)
 	s.Start()
-	return s, func() { require.NoError(t, s.Shutdown()) }
+	return func() { require.NoError(t, s.Shutdown()) }
 }
 
 // aheadClock is the clock of a process whose clock is ahead.

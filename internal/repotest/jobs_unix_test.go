@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -39,13 +40,11 @@ func repeatByHand(t *testing.T, m machine) {
 	assert.Equal(t, "ran\n", m.run(t, tick))
 	assert.Empty(t, m.run(t, tick), "a late machine")
 
-	printedBreak := excerpt(t, m.run(t, setup+"leasehold show report"), `(leasehold break .*)`)
-	byHand = strings.Replace(byHand, excerpt(t, byHand, `(leasehold break .*)`), printedBreak, 1)
-	assert.Contains(t, m.run(t, setup+byHand), "\nran\n")
+	assert.Equal(t, "ran\n", m.run(t, setup+byHand))
 
 	m.run(t, setup+excerpt(t, page, `\$ (leasehold check report .*)`))
 	m.run(t, setup+pause)
-	assert.Equal(t, "ran\n", m.run(t, tick), "the next tick")
+	assert.Empty(t, m.run(t, tick), "neither a run by hand nor a pause reopens the tick")
 }
 
 func retryCrashedPod(t *testing.T, m machine) {
@@ -83,6 +82,7 @@ func newMachine(t *testing.T, bin string) machine {
 			"/etc/leasehold/password", write(t, home, "password", "secret"),
 			"/usr/local/bin/report", "echo ran",
 			"/usr/local/bin/leasehold", "leasehold",
+			"UTC 0 3 ", time.Now().UTC().Add(-time.Hour).Format("UTC 4 15 "), // so that the test does not meet a tick
 		),
 	}
 }

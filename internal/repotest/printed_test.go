@@ -44,6 +44,18 @@ func TestPrintedIntegrations(t *testing.T) {
 	require.Contains(t, out, "--- PASS: TestEcho")
 }
 
+// TestPrintedBilling is like TestPrintedSamples, for the sample that needs a database.
+func TestPrintedBilling(t *testing.T) {
+	t.Parallel()
+	pace.Long(t) // it links SQLite
+	_, section, _ := strings.Cut(read(t, "docs/jobs.md"), "\n## Bill each tenant")
+	found := goBlock.FindStringSubmatch(section)
+	require.NotNil(t, found, "the sample for billing has moved")
+
+	out := testPrinted(t, ".", strings.Replace(printedBilling, "BILLING", found[1], 1), "billing_test.go")
+	require.Contains(t, out, "--- PASS: TestBilling")
+}
+
 // testPrinted runs files of testdata/printed on the declarations, with the dependencies of the module in moduleDir.
 func testPrinted(t *testing.T, moduleDir, declarations string, tests ...string) string {
 	dir := t.TempDir()
@@ -79,6 +91,13 @@ func schedulers(ctx context.Context, locks *mutex.Client, report func(context.Co
 }
 
 WITHDRAW
+`
+
+const printedBilling = `
+func billing(ctx context.Context, locks *mutex.Client, hourly mutex.Schedule) (bool, error) {
+	BILLING
+	return ran, err
+}
 `
 
 // withImports makes a file of the declarations.

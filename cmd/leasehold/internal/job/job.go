@@ -36,22 +36,26 @@ import (
 
 // Job is a command, and the lock under which it runs.
 type Job struct {
-	Name      string
-	Slots     int          // how many jobs may run at once, or zero for a plain lock
-	Handle    mutex.Handle // if it is set, the job borrows the lock of this handle, whose name is Name
-	SlotOf    string       // the name of the semaphore, if the lock of Handle is one of its slots
-	Command   []string
-	Wait      time.Duration // how long to wait for the lock; negative means no limit
-	Scheduled bool          // the job waits for no other holder, but it does wait out a short outage
-	TTL       time.Duration
-	MinHold   time.Duration // the minimum hold, if it is positive
-	Reopen    bool          // a command that fails ends the minimum hold
-	MaxHold   time.Duration // how long the command may run, if it is positive
-	History   time.Duration // how long the job history is kept; negative means the default
-	Grace     time.Duration
-	Metadata  string
-	Instance  string
+	Name        string
+	Slots       int          // how many jobs may run at once, or zero for a plain lock
+	Handle      mutex.Handle // if it is set, the job borrows the lock of this handle, whose name is Name
+	SlotOf      string       // the name of the semaphore, if the lock of Handle is one of its slots
+	Command     []string
+	Wait        time.Duration // how long to wait for the lock; negative means no limit
+	SkipsIfHeld bool          // the job waits for no other holder, but it does wait out a short outage
+	TTL         time.Duration
+	Schedule    mutex.Schedule // if it is set, the job runs only once for each tick
+	MinHold     time.Duration  // the minimum hold, if it is positive
+	Reopen      bool           // a command that fails gives its tick back, and ends the minimum hold
+	MaxHold     time.Duration  // how long the command may run, if it is positive
+	History     time.Duration  // how long the job history is kept; negative means the default
+	Grace       time.Duration
+	Metadata    string
+	Instance    string
 }
+
+// Recurs reports whether the job has a schedule or a minimum hold, either of which keeps other starts from repeating it.
+func (j Job) Recurs() bool { return j.Schedule != nil || j.MinHold > 0 }
 
 // Host has the functions and streams that a job needs from the CLI around it.
 type Host struct {
@@ -75,8 +79,8 @@ type Store interface {
 	Close() error
 }
 
-// Errors that [Run] returns, besides an [ExitError] and the errors of the store. For ErrLost and ErrMaxHold, Run has
-// already printed the details.
+// Errors that [Run] returns, besides an [ExitError], a [*SkipError] and the errors of the store. For ErrLost and
+// ErrMaxHold, Run has already printed the details.
 var (
 	ErrLost    = errors.New("the lock was lost while the command ran")
 	ErrMaxHold = errors.New("the command was stopped at its limit")
@@ -89,15 +93,20 @@ type ExitError int
 
 func (e ExitError) Error() string { return fmt.Sprint("exit code ", int(e)) }
 
-// FinishedError says that the lock is refused because of the minimum hold of a run that has already finished.
-type FinishedError struct {
-	*store.HeldError
-	Run jobs.Run
+// SkipError says why a job was refused its lock or its tick.
+type SkipError struct {
+	jobs.Skip
+	Err error // the error of Lock
 }
 
-func (e *FinishedError) Unwrap() error { return e.HeldError }
+func (e *SkipError) Error() string { return e.Err.Error() }
+
+func (e *SkipError) Unwrap() error { return e.Err }
 
 func interrupted(sig syscall.Signal) error { return ExitError(128 + sig) }
+
+// tickVar is the environment variable that has the tick of a run with a schedule.
+const tickVar = "LEASEHOLD_TICK"
 
 // heldVar is the environment variable that lists the owner IDs of all enclosing runs, one per line.
 const heldVar = "LEASEHOLD_HELD"
@@ -108,17 +117,12 @@ func EnclosingOwners(env environ.List) []string {
 	return strings.FieldsFunc(owners, func(r rune) bool { return r == '\n' })
 }
 
-// RefusedBy says who keeps the job from running. err is a [*store.HeldError], or a [*FinishedError].
-func (j Job) RefusedBy(err error) string {
-	held, _ := errors.AsType[*store.HeldError](err)
-	text := display.RefusedBy(held)
-	if closed, ok := errors.AsType[*FinishedError](err); ok {
-		text = display.ClosedAfter(held.Lease, closed.Run)
-	}
+// WithSlots adds to the description of a holder that the other slots are taken too, if the job has any.
+func (j Job) WithSlots(holder string) string {
 	if j.Slots > 1 {
-		return fmt.Sprintf("all %d slots are taken; %s", j.Slots, text)
+		return fmt.Sprintf("all %d slots are taken; %s", j.Slots, holder)
 	}
-	return text
+	return holder
 }
 
 // TTLLike returns the TTL that a job needs to survive the same outages as a lock of the Go library survives with ttl. A

@@ -20,7 +20,7 @@ import (
 )
 
 // schedule makes the job one with only --min-hold 30s.
-func (r *rig) schedule() { r.MinHold, r.Wait, r.Scheduled = 30*time.Second, 0, true }
+func (r *rig) schedule() { r.MinHold, r.Wait, r.SkipsIfHeld = 30*time.Second, 0, true }
 
 func (r *rig) lastRun() string {
 	history, err := jobs.Read(r.t.Context(), r.rows, r.Name)

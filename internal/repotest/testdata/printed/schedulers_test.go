@@ -55,13 +55,7 @@ func (j *dailyJob) fire(t *testing.T) {
 func sleepUntilTick(offset time.Duration) { time.Sleep(3*time.Hour + offset) }
 
 func TestSchedulersDoNotRepeatATickAfterAFreeze(t *testing.T) {
-	for late, logged := range map[time.Duration]bool{
-		time.Second:      false,
-		59 * time.Minute: false,
-		61 * time.Minute: true,
-		5 * time.Hour:    true,
-		day - time.Hour:  true,
-	} {
+	for _, late := range []time.Duration{time.Second, 5 * time.Hour, day - time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			var output strings.Builder
 			defer log.SetOutput(log.Writer())
@@ -73,7 +67,7 @@ func TestSchedulersDoNotRepeatATickAfterAFreeze(t *testing.T) {
 			time.Sleep(late)
 			job.fire(t)
 			assert.EqualValues(t, 1, job.runs.Load(), late)
-			assert.Equal(t, logged, strings.Contains(output.String(), "too late"), late)
+			assert.Empty(t, output.String(), late)
 
 			time.Sleep(day - late)
 			job.fire(t)
@@ -82,8 +76,8 @@ func TestSchedulersDoNotRepeatATickAfterAFreeze(t *testing.T) {
 	}
 }
 
-func TestSchedulersAcceptATimerNearItsTick(t *testing.T) {
-	for _, offset := range []time.Duration{-30 * time.Second, 0, 59 * time.Minute} {
+func TestSchedulersRunATickThatNobodyHasRun(t *testing.T) {
+	for _, offset := range []time.Duration{-30 * time.Second, 0, 20 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			job := newDailyJob(t)
 			sleepUntilTick(offset)

@@ -1,0 +1,84 @@
+//go:build linux || darwin || windows
+
+package job
+
+import (
+	"context"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/crontab"
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+// scheduleAt gives the job a schedule. The fake clock begins at midnight.
+func (r *rig) scheduleAt(text string) {
+	schedule, err := crontab.Parse(text, time.UTC)
+	require.NoError(r.t, err)
+	r.Schedule = schedule
+	r.Wait = 0
+	r.SkipsIfHeld = true
+}
+
+// opensAfter keeps the store from being opened for the given time.
+func (r *rig) opensAfter(d time.Duration) {
+	began, open := time.Now(), r.Open
+	r.Open = func(ctx context.Context) (Store, error) {
+		if time.Since(began) < d {
+			return nil, &store.UnavailableError{Op: "test"}
+		}
+		return open(ctx)
+	}
+}
+
+func (r *rig) tickIsTaken() bool {
+	_, taken, err := jobs.LastTick(r.t.Context(), r.rows, r.Name)
+	require.NoError(r.t, err)
+	return taken
+}
+
+func TestTickWaitsForAStoreThatCannotBeOpened(t *testing.T) {
+	withRig(t, "for half of the interval", func(t *testing.T, r *rig) {
+		r.scheduleAt("*/4 * * * *")
+		r.opensAfter(time.Hour)
+		require.ErrorIs(t, r.runWith(&fakeProcess{}), store.ErrUnavailable)
+		assert.InDelta(t, 120, r.took.Seconds(), 1)
+	})
+
+	withRig(t, "and then runs, even if it has to wait for its tick", func(t *testing.T, r *rig) {
+		r.scheduleAt("*/4 * * * *")
+		time.Sleep(3 * time.Minute)
+		r.opensAfter(10 * time.Second)
+		require.NoError(t, r.runWith(&fakeProcess{}))
+		assert.Equal(t, time.Minute, r.took)
+		assert.True(t, r.tickIsTaken())
+	})
+}
+
+func TestSignalEndsTheWaitForATick(t *testing.T) {
+	withRig(t, "the tick stays free", func(t *testing.T, r *rig) {
+		r.scheduleAt("@hourly")
+		time.Sleep(time.Hour - 30*time.Second)
+		r.signalAfter(time.Second, syscall.SIGTERM)
+		require.Equal(t, interrupted(syscall.SIGTERM), r.runWith(&fakeProcess{}))
+		assert.Equal(t, time.Second, r.took)
+		assert.False(t, r.tickIsTaken())
+	})
+}
+
+func TestOtherWorkDoesNotUseUpATick(t *testing.T) {
+	withRig(t, "the skip is not routine", func(t *testing.T, r *rig) {
+		r.scheduleAt("@hourly")
+		r.hold("web1/aaaaaaaaaaaaaaaa", time.Hour)
+
+		var skip *SkipError
+		require.ErrorAs(t, r.runWith(&fakeProcess{}), &skip)
+		assert.Equal(t, jobs.SkipOtherWork, skip.Reason)
+		assert.False(t, r.tickIsTaken())
+	})
+}

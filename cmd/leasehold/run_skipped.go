@@ -1,0 +1,63 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/job"
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
+)
+
+// tellSkipped says why the command does not run. With --held-code 0 it prints nothing if the skip is routine, which
+// means that another run does the work of this tick, or that a lock which is no job is simply held.
+func (a *app) tellSkipped(o runOptions, skip *job.SkipError) {
+	text := o.describeSkip(skip)
+	_, tickTaken := errors.AsType[*jobs.TickTakenError](skip.Err)
+	waited := o.Wait > 0 && !tickTaken && skip.Held != nil
+	if waited {
+		text = o.gaveUp() + text
+	}
+
+	switch {
+	case skip.Reason == jobs.SkipOperator:
+		a.notices.Tell("%s", text)
+	case o.Recurs() && !skip.Routine(): // It is possible that nobody does the work, so --quiet does not hide this.
+		if why := skip.Why(); why != "" {
+			text += "; " + why
+		}
+		a.notices.Fault("%s", text)
+	case o.heldCode != 0, waited: // A run that has announced its wait also says how the wait ended.
+		a.notices.Tell("%s", text)
+	}
+}
+
+// describeSkip says who has the job's lock or its tick.
+func (o *runOptions) describeSkip(skip *job.SkipError) string {
+	if late, ok := errors.AsType[*jobs.TickOverError](skip.Err); ok {
+		return fmt.Sprintf("%s: %v", display.Quote(o.Name), late)
+	}
+	if taken, ok := errors.AsType[*jobs.TickTakenError](skip.Err); ok {
+		text := fmt.Sprintf("%s is skipped, because %s has taken the tick of %v",
+			display.Quote(o.Name), display.Instance(taken.Run), taken.Tick)
+		if skip.Routine() {
+			text += "; to repeat the job, leave out --schedule"
+		}
+		return text
+	}
+
+	// The history knows more than the lock's row does if the run has ended or has crashed.
+	endedBadly := skip.Run.Outcome != jobs.Running && skip.Run.Outcome != jobs.Succeeded
+	if skip.Recorded && (skip.Held.Done() || endedBadly) {
+		return o.WithSlots(display.ClosedAfter(skip.Held.Lease, skip.Run))
+	}
+	return o.WithSlots(display.RefusedBy(skip.Held))
+}
+
+// gaveUp returns the beginning of a message about a run that has not got its lock within --wait.
+func (o *runOptions) gaveUp() string {
+	if o.Wait <= 0 {
+		return ""
+	}
+	return "gave up after " + display.Span(o.Wait) + ": "
+}
