@@ -8,5 +8,6 @@
 //   - The JSON files of the same names have the rows of these stores, and the last fencing token that was issued.
 //   - jobs.json has the rows of some job runs and a pause, and the history that was read from them. The first version of
 //     both formats is in testdata itself.
+//   - ticks.json has the rows of ticks that were taken, the records of their runs, and the history.
 //   - handles.json has a handle in each of its states, with its row.
 package compat
