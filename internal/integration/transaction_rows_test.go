@@ -165,6 +165,12 @@ func TestFenceDoesNotDependOnTheSettingsOfTheSession(t *testing.T) {
 			for _, settings := range sessionSettings(driver) {
 				pools[settings] = s.connect(t, withParameters(s.dsn, settings))
 			}
+			if driver == "mysql" {
+				const hypergraph = "optimizer_switch=%27hypergraph_optimizer=on%27" // only recent versions of MySQL accept it
+				if db := s.connect(t, withParameters(s.dsn, hypergraph)); db.PingContext(t.Context()) == nil {
+					pools[hypergraph] = db
+				}
+			}
 			s.checkRowsOfFence(t, pools)
 		})
 	}

@@ -233,8 +233,7 @@ func TestFenceOfMoreRowsThanOneStatementCovers(t *testing.T) {
 				require.NoError(t, err)
 				_, err = s.locks.Store().Release(ctx, []store.Claim{{Name: slot.Name, Owner: slot.Owner}})
 				require.NoError(t, err)
-				require.ErrorIs(t, s.locks.DoTx(ctx, s.db, "order", appendEvent), mutex.ErrLost)
-				return nil
+				return s.locks.DoTx(ctx, s.db, "order", appendEvent)
 			}, unrenewed)
 			require.ErrorIs(t, err, mutex.ErrLost)
 			require.Equal(t, 1, s.events(t))
