@@ -12,17 +12,11 @@ import (
 // This file refuses a DoTx inside another one on the same pool. Unlike the rule for inner locks, it also applies to a call
 // with the guard's own context, because a guard's DoTx takes no context that could show where it is called from.
 
-// nestedTxError returns the error of a DoTx inside the DoTx of g.
-func (g *Guard) nestedTxError() error {
-	text := "DoTx: it would commit by itself, so the rollback of the outer DoTx would not undo it; " +
-		"take all names with LockAll before the outer DoTx, and pass its tx to the inner function"
-	if !g.control.shared.Dialect().TxBlocksStore { // otherwise these calls would wait for the outer transaction
-		text += "; or call Lock here, write through the outer tx, and unlock after the outer DoTx, " +
-			"which then calls Fence for that lock; " +
-			"to commit separately on purpose, pass mutex.WithoutCancel(), and mutex.WithMaxHold in place of the deadline"
-	}
-	return link.Nested(text)
-}
+var errNestedTx = link.Nested("DoTx: it would commit by itself, so the rollback of the outer DoTx would not undo it; " +
+	"take all names with LockAll before the outer DoTx, and pass its tx to the inner function; " +
+	"except on SQLite, you can also call Lock here, write through the outer tx, and unlock after the outer DoTx, " +
+	"which calls Fence for that lock, or commit separately on purpose with mutex.WithoutCancel(), " +
+	"and mutex.WithMaxHold in place of the deadline")
 
 // CheckNotInTx implements [link.Guard].
 func (linked) CheckNotInTx(ctx context.Context, pool any) error { return checkNotInTx(ctx, pool) }
@@ -31,7 +25,7 @@ func checkNotInTx(ctx context.Context, pool any) error {
 	pool = poolID(pool)
 	for g := range callPath(ctx) {
 		if g.busyPools().has(pool) {
-			return g.nestedTxError()
+			return errNestedTx
 		}
 	}
 	return nil

@@ -422,10 +422,6 @@ func TestInnerLockIsRefusedAtOnceIfTheTransactionBlocksTheStore(t *testing.T) {
 				err := form(x, ctx, workFor(0))
 				require.ErrorIs(t, err, ErrNested)
 				require.ErrorContains(t, err, "LockAll")
-
-				err = x.c.DoTx(ctx, x.db.DB, "m", noChange)
-				require.ErrorContains(t, err, "LockAll")
-				require.NotContains(t, err.Error(), "WithoutCancel", "that call would wait for this transaction")
 				return x.c.Do(ctx, "order", workFor(0), WithJoin())
 			}))
 		})
