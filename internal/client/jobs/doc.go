@@ -35,5 +35,6 @@
 //   - operator.go pauses and resumes one name, and operator_slots.go does so for all slots of a job. operator_records.go
 //     adds the operator's actions to the history.
 //   - tick.go finds the tick of a schedule to which a start belongs, and tick_row.go defines the row that marks it as taken.
+//     tick_refusal.go describes a start that does not get its tick.
 //   - skip.go decides why a start is skipped, and jobs.go has the other rules that package mutex and the CLI share.
 package jobs

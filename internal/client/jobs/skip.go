@@ -1,14 +1,12 @@
 package jobs
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/client/humanize"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
 	"github.com/aaravsoft/leasehold/internal/protocol/handle"
 	"github.com/aaravsoft/leasehold/store"
@@ -47,7 +45,7 @@ func (s Skip) Routine() bool { return s.Reason == SkipTaken }
 func (s Skip) Why() string {
 	switch s.Reason {
 	case SkipCrashed:
-		return Crashed
+		return "its run has not renewed the lock for a whole TTL, so it has probably crashed without finishing this tick"
 	case SkipOverdue:
 		if s.scheduled {
 			return "the previous run is still working, so this tick is skipped"
@@ -94,7 +92,7 @@ func (s Start) Explain(ctx context.Context, err error) (Skip, bool) {
 	// With a schedule, only the tick's row proves that a run has begun. Without one, a minimum hold does.
 	_, proven := errors.AsType[*TickTakenError](err)
 	if !s.Scheduled {
-		proven = ShowsHold(held, s.MinHold)
+		proven = showsHold(held, s.MinHold)
 	}
 
 	skip := Skip{Held: held, Reason: s.reasonInRow(held, proven), scheduled: s.Scheduled}
@@ -110,7 +108,7 @@ func (s Start) Explain(ctx context.Context, err error) (Skip, bool) {
 
 	// The holder may be a live run with a shorter minimum hold or a longer TTL, as during a deploy that changes them. Only
 	// the history can show that, so give the holder time to record its run, and then look for the record.
-	backoff.Sleep(ctx, RecordDue(held))
+	backoff.Sleep(ctx, recordDue(held))
 	skip.Run, skip.Recorded = s.RunOf(ctx, held.Lease)
 	skip.Reason = s.reasonInHistory(skip, proven)
 	return skip, true
@@ -131,7 +129,7 @@ func (s Start) reasonInRow(held *store.HeldError, proven bool) Reason {
 		return SkipEarlierHold
 	case earlierTick && !held.Reserved && s.Slots <= 1: // one long run does not keep the other slots from running
 		return SkipOverdue
-	case proven && !Unrenewed(held, s.TTL):
+	case proven && !unrenewed(held, s.TTL):
 		return SkipTaken
 	}
 	return 0
@@ -157,59 +155,38 @@ func byOperator(held *store.HeldError) bool {
 	return held.Paused() || IsPausing(held) || store.IsBroken(held.Lease.Owner)
 }
 
-// MayTakeTick reports whether the holder of a job's name may be another start that has yet to write the row of its tick.
-// within is how long that write can take.
-func MayTakeTick(held *store.HeldError, within time.Duration) bool {
-	return !held.Done() && !byOperator(held) && humanize.Since(held.Lease, held.Lease.Acquired) < within
-}
-
-// TakenByHold returns a [*TickTakenError] if a run with a minimum hold has acquired the job's name since the tick was due,
-// and nil otherwise. While a fleet moves to a schedule, that is how its old instances take a tick.
-func (t Tick) TakenByHold(held *store.HeldError, minHold time.Duration, now time.Time) error {
-	began := now.Add(-humanize.Since(held.Lease, held.Lease.Acquired))
-	forThisTick := t.At.Sub(began) <= t.leeway()
-	if minHold <= 0 || !forThisTick || byOperator(held) || !ShowsHold(held, minHold) {
-		return nil
+// showsHold reports whether a refusal proves that a run has taken the name with a minimum hold of about this length.
+// Otherwise the name is reserved for a waiting caller, or it is held by work that will leave it free.
+//
+// The row of a running job lasts until the end of its hold, while that of a plain lock lasts one TTL. So the two cannot
+// be told apart if the hold is not longer than the plain lock's TTL. A tenth of the hold is allowed as a tolerance,
+// because instances may compute their holds, for example as the time until the next full hour.
+func showsHold(held *store.HeldError, hold time.Duration) bool {
+	if held.Done() {
+		return true
 	}
-	return &TickTakenError{Tick: t, Run: strings.TrimPrefix(held.Lease.Owner, store.Finished+"/"), Held: held}
+
+	length := held.Lease.Expires.Sub(held.Lease.Acquired)
+	return mayBeRunning(held) && length >= hold-hold/10
 }
 
-// TickTakenError is the error of a start whose tick another run has taken.
-type TickTakenError struct {
-	Tick Tick
-	Run  string           // the owner ID with which that run has held the job's lock
-	Held *store.HeldError // has the job's name and the run's owner ID, with the times of the row that proves it
+// unrenewed reports whether the holder in a refusal has neither finished nor renewed its lock for ttl. The holder has then
+// crashed or lost its database, unless its own TTL is longer. The row stays for the rest of the minimum hold.
+func unrenewed(held *store.HeldError, ttl time.Duration) bool {
+	return mayBeRunning(held) && clock.SinceRenewal(held.Lease) >= ttl
 }
 
-// TakenBy returns the error for a start of a job that has found the row of its tick.
-func (t Tick) TakenBy(job string, row store.Lease) *TickTakenError {
-	run := cmp.Or(ParseTick(row).Run, row.Owner)
-	shown := store.Lease{
-		Name:     job,
-		Owner:    run,
-		Acquired: row.Acquired,
-		Renewed:  row.Renewed,
-		Expires:  row.Expires,
-		Left:     row.Left,
+// mayBeRunning reports whether the owner in a refusal could be a run that is still working. A job's lock never has a handle.
+func mayBeRunning(held *store.HeldError) bool {
+	return !held.Reserved && !held.Done() && !handle.KindOf(held.Lease.Owner).HasHandle()
+}
+
+// recordDue returns how long to wait before the history is asked whether a refusal comes from a run. Instances start a tick
+// at almost the same time, and the one that gets the lock writes its record only afterwards.
+func recordDue(held *store.HeldError) time.Duration {
+	const usualDelay = 250 * time.Millisecond
+	if !mayBeRunning(held) {
+		return 0
 	}
-	if store.IsFinished(row.Owner) {
-		shown.Owner = store.FinishedOwner(run)
-	}
-	return &TickTakenError{Tick: t, Run: run, Held: &store.HeldError{Lease: shown}}
+	return min(max(usualDelay-humanize.Since(held.Lease, held.Lease.Acquired), 0), usualDelay)
 }
-
-func (e *TickTakenError) Error() string {
-	return fmt.Sprintf("the tick of %v was taken by %s", e.Tick, e.Run)
-}
-
-func (e *TickTakenError) Unwrap() error { return e.Held }
-
-// TickOverError is the error of a start that is too late for its tick; see [Tick.Over]. It matches [store.ErrHeld].
-type TickOverError struct{ Tick Tick }
-
-func (e *TickOverError) Error() string {
-	return fmt.Sprintf("the tick of %v is skipped, because it is too long ago to tell whether it has run; "+
-		"the next tick is at %s", e.Tick, TickTime(e.Tick.Next))
-}
-
-func (e *TickOverError) Unwrap() error { return store.ErrHeld }

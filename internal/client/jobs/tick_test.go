@@ -52,7 +52,7 @@ func TestTickAtAgreesWithALinearSearch(t *testing.T) {
 }
 
 func TestTickAtRejectsASchedule(t *testing.T) {
-	hour := func(n time.Duration) time.Time { return noon.Add(n * time.Hour) }
+	hour := func(n int) time.Time { return noon.Add(time.Duration(n) * time.Hour) }
 	forwardOnly := func(t time.Time) time.Time {
 		if t.Before(noon) {
 			return time.Time{}

@@ -258,7 +258,7 @@ func TestTickIsSkippedInSilenceOnlyWithProof(t *testing.T) {
 			c := r.client(Config{})
 			go func() { ran <- startHourly(t, c, WithWait(10*time.Minute)) }()
 		}
-		assert.NotEqual(t, <-ran, <-ran)
+		assert.ElementsMatch(t, []bool{true, false}, []bool{<-ran, <-ran})
 		assert.Zero(t, history(t, r.healthy(Config{}), "job")[0].Late, "the store was available")
 	})
 }
