@@ -163,7 +163,7 @@ func TestContainerSampleRunsATickOnce(t *testing.T) {
 	page := withRecentSchedule(repositoryFile("examples/schedulers.md"))
 	var entrypoint []string
 	require.NoError(t, json.Unmarshal([]byte(excerpt(t, page, `ENTRYPOINT (.*)`)), &entrypoint))
-	args := append(entrypoint[1:], "echo", "ran")
+	args := slices.Concat(entrypoint[1:], []string{"echo", "ran"})
 	f := fleetOnFile(t)
 	assert.Equal(t, "ran\n", f.tool(args...))
 

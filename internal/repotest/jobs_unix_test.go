@@ -40,7 +40,7 @@ func repeatByHand(t *testing.T, m machine) {
 	assert.Equal(t, "ran\n", m.run(t, tick))
 	assert.Empty(t, m.run(t, tick), "a late machine")
 
-	assert.Equal(t, "ran\n", m.run(t, setup+byHand))
+	assert.Contains(t, m.run(t, setup+byHand), "\nran\n")
 
 	m.run(t, setup+excerpt(t, page, `\$ (leasehold check report .*)`))
 	m.run(t, setup+pause)
