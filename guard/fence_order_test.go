@@ -106,6 +106,29 @@ func TestFenceSkipsOnlyAnUnlockedOuterRowThatTheWorkOutlives(t *testing.T) {
 		w.fenced = nil
 		require.NoError(t, fenceInOrder(t.Context(), "tx", identify("tx"), grants, grants))
 		assert.Equal(t, slices.Delete(w.names, 2, 3), w.fenced)
+
+		grants[2].grant.Fence = func(context.Context, any) error { return store.ErrUnavailable }
+		err := fenceInOrder(t.Context(), "tx", identify("tx"), grants, grants)
+		require.ErrorIs(t, err, store.ErrUnavailable, "such an error may have ended the transaction")
+	})
+}
+
+func TestLocksDoNotShareAStatement(t *testing.T) {
+	bubble(t, "two wide locks and two single ones", func(t *testing.T) {
+		w := newWideLock(t.Context(), 3)
+		other := newWideLock(t.Context(), 2)
+		outer := grantsOf(other.parts[0].lockRef)
+		for _, name := range []string{"leader", "tenant"} {
+			_, c := New(t.Context(), Grant{Name: name, Sent: Now(), TTL: time.Hour, Fence: func(context.Context, any) error {
+				return other.fence(store.ErrLost, store.Lease{Name: name})
+			}})
+			c.shared.Client = &other.client
+			outer = append(outer, c)
+		}
+
+		require.NoError(t, w.parts[0].fenceWith(t.Context(), "tx", outer, nil))
+		assert.Equal(t, []int{3}, w.statements)
+		assert.Equal(t, []int{2, 1, 1}, other.statements)
 	})
 }
 
