@@ -19,7 +19,6 @@ type tickReader struct {
 
 // tickRead is one request for the rows of several ticks.
 type tickRead struct {
-	index map[string]int // the position of each name in names
 	names []string
 	rows  []store.Lease // valid when done is closed; nil if the read has failed
 	done  chan struct{}
@@ -60,18 +59,13 @@ func (c *Client) joinTickRead(name string) (_ *tickRead, position int) {
 
 	read := r.next
 	if read == nil || len(read.names) == store.MaxBatch {
-		read = &tickRead{index: map[string]int{}, done: make(chan struct{})}
+		read = &tickRead{done: make(chan struct{})}
 		r.next = read
 		c.tasks.start(func() { c.sendTickRead(read) })
 	}
 
-	position, known := read.index[name]
-	if !known {
-		position = len(read.names)
-		read.index[name] = position
-		read.names = append(read.names, name)
-	}
-	return read, position
+	read.names = append(read.names, name)
+	return read, len(read.names) - 1
 }
 
 // sendTickRead waits for its turn, and reads the rows. It gives up after [maxGrace], because the starts can do without
