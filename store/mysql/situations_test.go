@@ -167,6 +167,31 @@ func (h *home) bystander() (kill string) {
 	return h.hold("CREATE TABLE pay (id INT PRIMARY KEY)", "BEGIN", "INSERT INTO pay VALUES (1)", "UPDATE pay SET id = 2")
 }
 
+func TestLockedRowAsksForThePrivilegeThatNamesItsSession(t *testing.T) {
+	pace.Long(t) // it waits for two lock timeouts
+	h := newHome(t)
+	user, address := h.user("")
+	s := h.openAt(address, mysql.Config{})
+	h.grant(s, "job")
+	kill := h.hold("BEGIN", "SELECT * FROM leasehold_leases WHERE name = 'job' FOR UPDATE")
+	require.ErrorContains(t, s.CheckBlocked(t.Context(), "job"), "KILL ID; to name the session, leasehold needs the PROCESS privilege")
+
+	h.ask("GRANT PROCESS ON *.* TO " + user)
+	s = h.openAt(address, mysql.Config{}) // only a new session gets a global privilege
+	err := s.CheckBlocked(t.Context(), "job")
+	require.ErrorContains(t, err, "session "+strings.TrimPrefix(kill, "KILL ")+" ")
+	require.NotContains(t, err.Error(), "PROCESS")
+}
+
+func TestLockedTableAsksForThePrivilegeThatNamesItsSession(t *testing.T) {
+	pace.Long(t) // it waits for a lock timeout
+	h := newHome(t)
+	_, address := h.user("")
+	s := h.openAt(address, mysql.Config{})
+	h.hold("LOCK TABLES leasehold_leases READ")
+	require.ErrorContains(t, s.CheckBlocked(t.Context(), "job"), "KILL ID; to name the session, leasehold needs the PROCESS privilege")
+}
+
 // The shared MariaDB has no plugin that shows metadata locks, and a plain user of MySQL must not see them.
 func TestLockedTableBlamesNoSessionIfItsHolderIsHidden(t *testing.T) {
 	h := newHome(t)

@@ -41,6 +41,7 @@ type BlockedError struct {
 	Sessions []Session // the sessions that may be responsible; empty if the server does not reveal them
 	Waiter   *Session  // if not nil, a session that wants the whole table; it waits for Sessions, and all calls wait for it
 	Find     string    // where an administrator finds the session
+	Needs    string    // if not "", the permissions without which Sessions is empty
 	Kill     string    // the statement that ends the session {id}
 	Advice   string    // how to avoid a lock that belongs to no transaction, such as a dump's; otherwise ""
 }
@@ -84,7 +85,12 @@ func (e *BlockedError) remedy() string {
 	if len(e.Sessions) == 1 {
 		return wait + end + e.kill(strconv.Itoa(e.Sessions[0].ID))
 	}
-	return wait + "find the session in " + e.Find + " and " + end + e.kill("ID")
+
+	remedy := wait + "find the session in " + e.Find + " and " + end + e.kill("ID")
+	if len(e.Sessions) == 0 && e.Needs != "" {
+		remedy += "; to name the session, leasehold needs " + e.Needs
+	}
+	return remedy
 }
 
 // kill returns the statement that ends a session.
