@@ -26,7 +26,7 @@ type quorum struct {
 	primary int
 }
 
-// anyOneStandby is the value of synchronous_standby_names that docs/failover.md recommends for three nodes.
+// anyOneStandby is the value of synchronous_standby_names that docs/postgresql.md recommends for three nodes.
 const anyOneStandby = "ANY 1 (n0, n1, n2)"
 
 const replicationSettings = "wal_retrieve_retry_interval = 100ms\nwal_level = logical"

@@ -62,7 +62,7 @@ func (o *pgOperator) restore() {
 		o.rebuild(node)
 	}
 	o.awaitStandbys()
-	o.createTable(o.primary) // it advances the tokens, as docs/failover.md requires
+	o.createTable(o.primary) // it advances the tokens, as docs/postgresql.md requires
 }
 
 // undoPromotion returns to the old primary after the processes have followed a failover. The promoted node stays down.

@@ -114,7 +114,7 @@ func (o *pgOperator) operations() []operation {
 func (o *pgOperator) standbys() []int { return hostOrder(o.rng, o.primary)[1:] }
 
 // failOver loses no commit. With asynchronous standbys that takes a clean shutdown, which first sends them the rest of the log.
-// The other standby follows the new primary before the old one can return, as docs/failover.md requires.
+// The other standby follows the new primary before the old one can return, as docs/postgresql.md requires.
 func (o *pgOperator) failOver() {
 	o.odd, o.oddRole = o.primary, stoppedPrimary
 	if o.synchronous {

@@ -34,7 +34,7 @@ type drillTarget interface {
 }
 
 // operator runs a cluster during one drill. It leaves out the operations after which no client could keep a second holder out,
-// such as stopping the true primary while a stray one commits. docs/failover.md lists those.
+// such as stopping the true primary while a stray one commits. docs/design.md lists those.
 type operator interface {
 	drillTarget
 
@@ -77,7 +77,7 @@ type newOperator func(t *testing.T, rng *rand.Rand) operator
 // independently.
 //
 // Drills leave out the sequences in which no client could know that it has reached the wrong server, which
-// docs/failover.md lists. No operation loses a grant.
+// docs/design.md lists. No operation loses a grant.
 func TestDrills(t *testing.T) {
 	for _, c := range []struct {
 		name  string

@@ -20,11 +20,11 @@ import (
 
 var patroniFlag = flag.Bool("chaos.patroni", false, "run TestPatroni, which needs Patroni, etcd and HAProxy")
 
-// patroniTTL is the TTL that docs/failover.md recommends for Patroni with its default timeouts.
+// patroniTTL is the TTL that docs/postgresql.md recommends for Patroni with its default timeouts.
 const patroniTTL = 2 * time.Minute
 
 // TestPatroni runs a drill with a fixed sequence of operations on a cluster that real Patroni manages. It also logs the figures
-// that docs/failover.md gives: how long grants pause, and which locks survive.
+// that the godoc of store/postgres gives: how long grants pause, and which locks survive.
 func TestPatroni(t *testing.T) {
 	if !*patroniFlag {
 		t.Skip("it waits for Patroni's timeouts, which takes minutes: set -chaos.patroni")

@@ -37,6 +37,14 @@
 // The context is canceled in every state except live. A draining guard still holds its lease and should still be
 // renewed, so that the work can stop under its protection.
 //
+//	state           Err                                       context.Cause              Unlock
+//	draining        wraps the parent's error                  the parent's cause         nil
+//	client closed   ErrClosed                                 ErrClosed                  nil
+//	lost            a LostError                               a LostError, unless the    a LostError
+//	                                                          guard was draining
+//	unlocked        ErrUnlocked, or the loss that the         ErrUnlocked                its first result again
+//	                release discovered
+//
 // A frozen process notices that its lease has expired only when it runs again, and it may write before it notices.
 // Likewise, a request that was sent before the context was canceled can still take effect under the next holder.
 // [Guard.Token] and [Guard.Fence] protect your data from such writes.

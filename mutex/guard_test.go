@@ -25,7 +25,7 @@ type guardState struct {
 	notErr error
 }
 
-// TestGuardStates checks the states of a guard: see "Draining" in docs/design.md.
+// TestGuardStates checks the states of a guard: see "States" in the godoc of package guard.
 func TestGuardStates(t *testing.T) {
 	errSignal := errors.New("terminated")
 	checkGuardStates(t, []guardState{

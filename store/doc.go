@@ -102,7 +102,17 @@
 //
 // # Rules for optional interfaces
 //
-// A store may implement any of these interfaces. Use [As] to find them, except for [Passer].
+// A store may implement any of these interfaces, each of which enables some features. Use [As] to find them, except for [Passer].
+//
+//	Inspector               Holder, job history, the dashboard and leader observers
+//	Queuer, LineInspector   fair waiting between processes, and showing who is next
+//	Notifier                waking a waiter as soon as a lock is released
+//	Passer                  handoffs, and together with Inspector, handles
+//	Finisher                minimum holds, and together with Inspector, pauses
+//	Fencer                  DoTx and Fence
+//	Surveyor                sets of more than 16 names
+//	Confirmer               confirmation by replicas
+//	Diagnoser, Adviser      "leasehold doctor", and warnings about the configuration
 //
 // The finish-keeps-row rule, for a [Finisher]. Finish keeps the row and may shorten it, which is the only exception to the
 // never-shorten and release-deletes rules. Until it expires, the finished row refuses every claim, including those of its former

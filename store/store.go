@@ -104,6 +104,8 @@ type Adviser interface {
 //
 // Calls of the optional interfaces bypass the wrapper. A wrapper that changes the names of locks must therefore implement
 // them itself, instead of Unwrap.
+//
+// Handoffs, which handles need, pass through a wrapper only if it is a [Passer] too.
 type Unwrapper interface{ Unwrap() Store }
 
 // As returns the outermost store in st's chain of wrappers that implements T.

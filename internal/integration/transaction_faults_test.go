@@ -244,7 +244,7 @@ func TestHolderThatVanishesBeforeItsCommitGetsASuccessor(t *testing.T) {
 	t.Parallel()
 	pace.Long(t)
 
-	// These are the parameters that docs/recipes.md recommends.
+	// These are the parameters that docs/postgresql.md and docs/mysql.md recommend.
 	for _, test := range []struct{ driver, parameter string }{
 		{"pgx", ""},
 		{"mysql", "?idle_transaction_timeout=30"},

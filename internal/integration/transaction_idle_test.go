@@ -54,13 +54,18 @@ func incrementEvents(ctx context.Context, tx *sql.Tx) error {
 
 // withAdvisedTimeout adds the parameter that the manual prints for the server.
 func withAdvisedTimeout(t *testing.T, dsn, server string) string {
-	page, err := os.ReadFile("../../docs/recipes.md")
+	advice := map[string]struct{ page, parameter string }{
+		"PostgreSQL": {"postgresql.md", "idle_in_transaction_session_timeout"},
+		"MariaDB":    {"mysql.md", "idle_transaction_timeout"},
+		"MySQL":      {"mysql.md", "wait_timeout"},
+	}[server]
+	page, err := os.ReadFile("../../docs/" + advice.page)
 	require.NoError(t, err)
-	row := regexp.MustCompile(`\| ` + server + ` \| .*\?(\w+=\w+)`).FindStringSubmatch(string(page))
-	require.NotNil(t, row, "the recipe has no DSN for %s", server)
+	setting := regexp.MustCompile(advice.parameter + `=\w+`).FindString(string(page))
+	require.NotEmpty(t, setting, "the manual has no timeout for %s", server)
 
 	if strings.Contains(dsn, "?") {
-		return dsn + "&" + row[1]
+		return dsn + "&" + setting
 	}
-	return dsn + "?" + row[1]
+	return dsn + "?" + setting
 }

@@ -46,7 +46,7 @@ func TestAdviceOnTLSLetsTheApplicationWrite(t *testing.T) {
 		"the error for a wrong spelling": misspelled.Error(),
 		"the server's refusal":           refusal.Error(),
 	}
-	for _, path := range []string{"../../docs/stores.md", "doc.go", "store.go", "example_test.go"} {
+	for _, path := range []string{"../../docs/mysql.md", "doc.go", "store.go", "example_test.go"} {
 		text, err := os.ReadFile(path)
 		require.NoError(t, err)
 		texts[path] = string(text)

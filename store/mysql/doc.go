@@ -12,6 +12,12 @@
 // Each session limits its wait_timeout to five minutes, so that the server ends it if a network outage has cost the
 // Store its connection.
 //
+// If DoTx has an outer, joined or inner lock, it lowers wait_timeout from its fence to its commit. The limit is the
+// shortest TTL of the locks that it fences, but at least 30 s. A shorter wait_timeout of your own takes precedence, and
+// so does MariaDB's idle_transaction_timeout.
+//
+// The statement that deletes expired rows scans the table, which matters only with very many live rows.
+//
 // # Connection strings
 //
 // The scheme is mysql or mariadb, with or without the prefix "jdbc:". The DSN format of go-sql-driver/mysql works too,
@@ -47,6 +53,15 @@
 // the node may have been retired on purpose. To decide for yourself, set require-cluster to true or false in the Store's
 // connection string.
 //
+// Such a node is a Galera node with wsrep_on = OFF, or a group member that was made writable after STOP
+// GROUP_REPLICATION, or that has restarted with group_replication_start_on_boot = OFF and without super_read_only. A
+// member of a multi-primary group is refused even with one host. From MySQL 8.0.16 on, every request checks the
+// membership again.
+//
+// Without SELECT on performance_schema.replication_group_members, the Store cannot count the members. If someone then
+// bootstraps a second group, the Store stops granting instead of using the majority. In multi-primary mode, it does not
+// notice the second group at all.
+//
 // On Galera and in a multi-primary group, processes may use different nodes, so holding a lock does not make the
 // application's own reads fresh. DoTx takes care of that. Other work needs wsrep_sync_wait=1 or
 // group_replication_consistency='BEFORE' on its connections.
@@ -54,7 +69,7 @@
 // # Replicas
 //
 // A replica without read_only looks like a primary, and grants locks of its own. A failover to a replica can lose
-// locks, even with semisynchronous replication, unless [Config.Replicas] lists the nodes. docs/failover.md says which
+// locks, even with semisynchronous replication, unless [Config.Replicas] lists the nodes. docs/mysql.md says which
 // setups are safe.
 //
 // # Unsupported servers

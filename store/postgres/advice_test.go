@@ -83,7 +83,7 @@ func TestAdviceForAPoolerChangesNoValueOfTheApplication(t *testing.T) {
 	// This pooler clears the session after each transaction, as if the next one always got another session.
 	forgetful := server.Bouncer(t, "server_reset_query_always = 1")
 
-	for source, text := range map[string]string{"the fence": refusal.Error(), "the manual": readText(t, "../../docs/stores.md")} {
+	for source, text := range map[string]string{"the fence": refusal.Error(), "the manual": readText(t, "../../docs/postgresql.md")} {
 		for _, setting := range advised(t, execMode, text) {
 			got, err := insert(pooled + "&" + setting)
 			require.NoError(t, err, "%s advises %s", source, setting)
@@ -157,7 +157,8 @@ func TestAdviceForAClusterLetsTheApplicationWrite(t *testing.T) {
 		"the error on a standby":        refusal(standby.DSN()),
 		"the error with prefer-standby": refusal(asksForStandby),
 		"the diagnosis of a standby":    finding(t, open(t, asksForStandby, postgres.Config{}), "connection").Remedy,
-		"the manual":                    readText(t, "../../docs/failover.md"),
+		"the page on PostgreSQL":        readText(t, "../../docs/postgresql.md"),
+		"the page on failover":          readText(t, "../../docs/failover.md"),
 		"the godoc of Open":             readText(t, "store.go"),
 		"the example in the godoc":      readText(t, "example_test.go"),
 	} {

@@ -47,8 +47,8 @@ func checkDisk(path string) error {
 	switch {
 	case d.mountedAlone:
 		return &store.MisconfiguredError{Remedy: path + " is mounted without its directory, so two containers could both " +
-			`hold a lock: mount the directory, but first read "An SQLite file is mounted alone" in leasehold's ` +
-			"docs/troubleshooting.md, because removing a container can lose recent commits"}
+			`hold a lock: mount the directory, but first read "A file that is mounted alone" in leasehold's ` +
+			"store/sqlite/doc.go, because removing a container can lose recent commits"}
 	case d.reach == remote:
 		return &store.MisconfiguredError{Remedy: path + " is on a network file system (" + d.name + "), so two machines " +
 			"could both hold a lock: use a database server, or stop the file's programs, " +

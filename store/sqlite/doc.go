@@ -47,6 +47,25 @@
 // The application can add its own tables to the file, as [Store.Fence] describes. The store needs the table names leases
 // and tokens, and the pragmas application_id and user_version, for itself.
 //
+// # A file that is mounted alone
+//
+// With "-v ./locks.db:/data/locks.db", or a subPath that names the file, each container gets private -wal and -shm files.
+// If containers have already used the file in that way, removing a container can lose its recent commits. Otherwise, just
+// mount the directory.
+//
+// If stopping removes the container, as with --rm or Kubernetes, or if the host or other containers use the file too,
+// keep the programs running but idle. Run VACUUM INTO in each, and copy the results out before any exits. Check the
+// copies with PRAGMA integrity_check, and merge their rows, including those of leases. Then stop every program. In step
+// 2, copy only the result, under the name that the containers open.
+//
+// In all other cases, begin with step 1:
+//
+//  1. Stop the container, but do not remove it. Do not open the database on the host, whose -wal file may be stale.
+//  2. Copy the file and any -wal file from the container into a new directory (on Docker Desktop, a named volume). The
+//     service must own the directory and its files.
+//  3. Mount that directory in new containers, move the host's programs into them, and only then remove the old
+//     containers.
+//
 // # Fencing tokens
 //
 // Tokens come from a single counter in the file, so they increase across all names, even if rows are deleted. Each

@@ -140,7 +140,7 @@ func (c *Cluster) startGroup(ctx context.Context) error {
 			"--plugin-load-add=group_replication.so", "--report-host=127.0.0.1", "--group-replication-start-on-boot=OFF",
 			"--group-replication-group-name=8a94f357-aab4-11df-86ab-c80aa9429562", "--group-replication-single-primary-mode=OFF",
 			"--group-replication-communication-stack=MYSQL", "--group-replication-local-address=" + s.Address(), "--group-replication-group-seeds=" + c.Hosts(0),
-			"--group-replication-member-expel-timeout=0", // as docs/failover.md recommends
+			"--group-replication-member-expel-timeout=0", // as docs/mysql.md recommends
 		}, s.options...)
 		if err := s.renew(); err != nil {
 			return err

@@ -97,7 +97,8 @@ func DefaultPgxPool() Cell {
 	return Cell{proxiedFailover, 7 * time.Second, near, quiet, Pool{Borrowed: true, MaxConns: 4}}
 }
 
-// recoveryLimit returns how soon after the fault all calls must work. The manual names each exception.
+// recoveryLimit returns how soon after the fault all calls must work. The godoc of package leasehold names each
+// exception.
 func (c Cell) recoveryLimit() time.Duration {
 	silent := c.fault == drop || c.fault == refuse || c.fault == freeze
 	oneConnection := c.traffic == holder && c.roundTrip == near  // its calls do not overlap before the fault

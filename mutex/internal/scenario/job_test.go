@@ -274,7 +274,7 @@ func TestFirstAttemptOfAScheduledRunEndsBeforeATickCouldRunTwice(t *testing.T) {
 	}
 }
 
-// This is the recipe "Catch up a missed run" of docs/jobs.md.
+// The scheduler starts the job every 15 minutes from 03:00 to 06:45, but it is due only once a day.
 func TestRepeatedTicksCatchUpAMissedRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t) // it is midnight

@@ -59,7 +59,7 @@ type outageKind struct {
 	err     error // nil if the response arrives
 }
 
-// recoveryLimit returns what "Connections" in docs/stores.md promises after such an outage.
+// recoveryLimit returns what "Recovery" in the godoc of package leasehold promises after such an outage.
 func (k outageKind) recoveryLimit() time.Duration {
 	if k.dropped {
 		return 20 * time.Second

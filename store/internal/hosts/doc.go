@@ -24,6 +24,23 @@
 //  4. A new process does not know that history. If a waits for a synchronous standby that it does not have, the new
 //     process uses b. If a can commit, the new process grants nothing, and its error names a and b.
 //
+// # Decisions
+//
+// A store leaves an unresponsive host only when another host can commit. A timeout alone would also abort calls that are
+// merely slow. A successful connection proves nothing, because a primary that has lost its standbys still accepts
+// connections.
+//
+// In a split brain, a new process uses neither primary. Preferring the later timeline would be wrong after a promotion by
+// mistake, and new processes would use a different server than the current holders. Requiring a majority of the hosts
+// would stop a two-node cluster whenever one node is down.
+//
+// A previous host that has become a standby does not end the waiting period. Every switchover begins that way, and an old
+// primary that has restarted would grant the held locks again. Even an idle store scans once a minute while it waits, so
+// that it notices the return of its primary.
+//
+// During an outage, a store may make a test commit, but only on a node of its own quorum or cluster. A program that only
+// reads never writes.
+//
 // # Limits
 //
 // A client knows nothing about a host that it cannot reach. If it reaches only the wrong primary, it sees an ordinary
