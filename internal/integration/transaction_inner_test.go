@@ -139,6 +139,7 @@ func testSnapshotOlderThanInnerLock(t *testing.T, s *service) {
 	}, mutex.WithIsolation(sql.LevelRepeatableRead))
 	require.NoError(t, kept.Unlock())
 	require.ErrorIs(t, err, mutex.ErrInvalid)
+	require.ErrorContains(t, err, `"account"`, "the error names the lock that came too late")
 	require.Equal(t, before, s.events(t))
 }
 
