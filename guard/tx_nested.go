@@ -14,15 +14,14 @@ import (
 
 var errNestedTx = link.Nested("DoTx: it would commit by itself, so the rollback of the outer DoTx would not undo it; " +
 	"take all names with LockAll before the outer DoTx, and pass its tx to the inner function; " +
-	"except on SQLite, you can also call Lock here, write through the outer tx, and unlock after the outer DoTx, " +
-	"which calls Fence for that lock, or commit separately on purpose with mutex.WithoutCancel(), " +
-	"and mutex.WithMaxHold in place of the deadline")
+	"except on SQLite, there are two more ways: call Lock with the context that the outer function has received, " +
+	"write through its tx, and unlock after the outer DoTx, which calls Fence for that lock; " +
+	"or commit separately on purpose with mutex.WithoutCancel(), and mutex.WithMaxHold in place of the deadline")
 
 // CheckNotInTx implements [link.Guard].
 func (linked) CheckNotInTx(ctx context.Context, pool any) error { return checkNotInTx(ctx, pool) }
 
 func checkNotInTx(ctx context.Context, pool any) error {
-	pool = poolID(pool)
 	for g := range callPath(ctx) {
 		if g.busyPools().has(pool) {
 			return errNestedTx
@@ -31,19 +30,10 @@ func checkNotInTx(ctx context.Context, pool any) error {
 	return nil
 }
 
-// poolID returns a value that identifies the pool and can be compared with ==. An application's wrapper of a pool may be a
-// struct for which that would panic. Such a pool is identified by its type.
-func poolID(pool any) any {
-	if v := reflect.ValueOf(pool); !v.Comparable() {
-		return v.Type()
-	}
-	return pool
-}
-
-// busyPools lists the pools on which a guard has a DoTx running, by their [poolID].
+// busyPools lists the pools on which a guard has a DoTx running.
 type busyPools struct {
-	mu  sync.Mutex
-	ids []any
+	mu    sync.Mutex
+	pools []any
 }
 
 // busyPools returns the guard's list. The guards of a LockAll share one, because they act as one lock.
@@ -54,27 +44,55 @@ func (g *Guard) busyPools() *busyPools {
 	return &g.pools
 }
 
-func (p *busyPools) add(id any) {
+func (p *busyPools) add(pool any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.ids = append(p.ids, id)
+	p.pools = append(p.pools, pool)
 }
 
-func (p *busyPools) remove(id any) {
+func (p *busyPools) remove(pool any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	i := slices.Index(p.ids, id)
-	p.ids = slices.Delete(p.ids, i, i+1)
+	if i := p.index(pool); i >= 0 {
+		p.pools = slices.Delete(p.pools, i, i+1)
+	}
 }
 
-func (p *busyPools) has(id any) bool {
+func (p *busyPools) has(pool any) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.Contains(p.ids, id)
+	return p.index(pool) >= 0
 }
 
 func (p *busyPools) isEmpty() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.ids) == 0
+	return len(p.pools) == 0
+}
+
+// index returns the position of the pool, or -1. It is called with mu held.
+func (p *busyPools) index(pool any) int {
+	return slices.IndexFunc(p.pools, func(busy any) bool {
+		return samePool(reflect.ValueOf(busy), reflect.ValueOf(pool))
+	})
+}
+
+// samePool is like ==, which would panic for an application's wrapper of a pool that has a slice, a map or a function. It
+// compares only the other fields of such a wrapper, which normally include the pool itself.
+func samePool(a, b reflect.Value) bool {
+	switch {
+	case a.Comparable() || b.Comparable():
+		return a.Equal(b)
+	case a.Type() != b.Type():
+		return false
+	case a.Kind() == reflect.Interface:
+		return samePool(a.Elem(), b.Elem())
+	case a.Kind() == reflect.Struct:
+		for i := range a.NumField() {
+			if !samePool(a.Field(i), b.Field(i)) {
+				return false
+			}
+		}
+	}
+	return true
 }

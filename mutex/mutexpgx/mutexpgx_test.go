@@ -126,25 +126,30 @@ func TestDoTx(t *testing.T) {
 }
 
 func TestDoTxInsideAnother(t *testing.T) {
-	// A struct with a slice cannot be compared with ==.
-	type tagged struct {
-		*fake
-		tags []string
-	}
 	type pool interface {
 		BeginTx(context.Context, pgx.TxOptions) (pgx.Tx, error)
 	}
+	// A struct with a slice cannot be compared with ==.
+	type tagged struct {
+		pool
+		tags []string
+	}
 	newFake := func() *fake { return &fake{commit: func(context.Context) error { return nil }} }
+	wrap := func(p pool) pool { return tagged{p, []string{"orders"}} }
 	db := newFake()
-	wrapped := tagged{db, []string{"orders"}}
 
 	for name, test := range map[string]struct {
 		outer, inner pool
 		want         error
 	}{
-		"on the same pool":    {db, db, mutex.ErrNested},
-		"on the same wrapper": {wrapped, wrapped, mutex.ErrNested},
-		"on another pool":     {db, newFake(), nil},
+		"on the same pool":                 {db, db, mutex.ErrNested},
+		"on the same pool in a wrapper":    {wrap(db), wrap(db), mutex.ErrNested},
+		"on the same pool in two wrappers": {wrap(wrap(db)), wrap(wrap(db)), mutex.ErrNested},
+		"on another pool":                  {db, newFake(), nil},
+		"on another pool in a wrapper":     {wrap(db), wrap(newFake()), nil},
+		"on another pool in two wrappers":  {wrap(wrap(db)), wrap(wrap(newFake())), nil},
+		"on another kind of wrapper":       {wrap(db), wrap(wrap(newFake())), nil},
+		"on a wrapper of another pool":     {db, wrap(newFake()), nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			locks := mutextest.New(t, mutex.Config{}).Client
