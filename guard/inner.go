@@ -108,7 +108,7 @@ func (in *innerLocks) sweep() {
 		case c.hasOwnTx.Load(): // the lock was acquired for that other transaction
 		case s.Loss != nil:
 			in.loss = cmp.Or(in.loss, s.Loss)
-		case lockedUntil != nil:
+		case lockedUntil != nil && len(lock) == 1: // the slots of a writer do not stay locked with its name
 			in.noteFree(c.grant.Name, *lockedUntil)
 		case s.Released && s.ReleaseErr == nil:
 			in.noteFree(c.grant.Name, time.Time{})
@@ -160,7 +160,7 @@ func (in *innerLocks) unlockedEarly(name string) error {
 	const text = "lock: %q was acquired inside the transaction and was free again before its commit, " +
 		"so the next holder could have missed the changes, and they were rolled back; " +
 		"take that lock before DoTx, for example with LockAll, and pass mutex.WithJoin() inside " +
-		"(RWLock, Any, Adopt and Borrow cannot join, so move such a call around DoTx); " +
+		"(a job, RWLock, Any, Adopt and Borrow cannot join, so move such a call around DoTx); " +
 		"or, if the transaction does not depend on that lock, pass mutex.WithParent(ctx), " +
 		"which keeps the deadline, unlike mutex.WithoutCancel()"
 	return in.refuse(link.Nested(fmt.Sprintf(text, name)))

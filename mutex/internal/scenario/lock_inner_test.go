@@ -47,7 +47,7 @@ func (x txRig) requireRefused(err error) {
 	x.t.Helper()
 	require.ErrorIs(x.t, err, ErrNested)
 	require.NotErrorIs(x.t, err, ErrLost)
-	for _, word := range []string{`"m`, "rolled back", "LockAll", "WithJoin", "WithParent"} {
+	for _, word := range []string{`"m`, "rolled back", "LockAll", "WithJoin", "a job", "WithParent"} {
 		require.ErrorContains(x.t, err, word)
 	}
 	require.Zero(x.t, x.db.Commits.Load())
@@ -162,6 +162,11 @@ func TestDoTxRollsBackIfAnInnerLockWasReleased(t *testing.T) {
 			_, second := x.c.Once(ctx, "m", time.Second, workFor(0))
 			_, third := x.c.Once(ctx, "z", time.Hour, workFor(time.Second))
 			return errors.Join(first, second, third)
+		},
+		"by a writer whose minimum hold lets a reader in": func(x txRig, ctx context.Context) error {
+			write := x.c.RWLock("m", 2).Write(ctx, workFor(0), WithMinHold(time.Minute))
+			read := x.client(three()).RWLock("m", 2).Read(x.t.Context(), workFor(0), WithWait(0))
+			return errors.Join(write, read)
 		},
 		"by a failed job": func(x txRig, ctx context.Context) error {
 			_, err := x.c.Once(ctx, "m", time.Hour, works(0, errDown), WithReopenOnFailure())
@@ -332,8 +337,8 @@ func TestDoTxCommitsDespiteALockThatItDoesNotDependOn(t *testing.T) {
 			_, err := x.c.Once(ctx, "m", time.Minute, workFor(time.Minute-time.Second))
 			return err
 		},
-		"a scheduled writer": func(x txRig, ctx context.Context) error {
-			return x.c.RWLock("m", 2).Write(ctx, workFor(0), WithMinHold(time.Minute))
+		"a reader whose slot has a minimum hold": func(x txRig, ctx context.Context) error {
+			return x.c.RWLock("m", 2).Read(ctx, workFor(0), WithMinHold(time.Minute))
 		},
 		"a detached lock": func(x txRig, ctx context.Context) error {
 			_, err := x.c.Detach(x.keep(ctx, "m"), time.Minute)
