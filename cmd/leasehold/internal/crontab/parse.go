@@ -17,7 +17,7 @@ import (
 )
 
 // syntax is that of a crontab line. If both the day of the month and the day of the week are restricted, either of them
-// makes a tick. That includes a step such as */2, for which cron and Kubernetes differ, so that neither loses a run.
+// makes a tick.
 const syntax = cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
 	cron.DowOrDom | cron.LenientSteps | cron.StrictDays
 
@@ -26,6 +26,8 @@ var (
 		"write fixed times, as in '*/10 * * * *', or use --min-hold")
 	errNoZone = errors.New("this machine is not in UTC, so name the time zone of the scheduler, " +
 		"as in 'CRON_TZ=Europe/Berlin 0 3 * * *'")
+	errAmbiguousDays = errors.New("if one of the two day fields has a step such as */2, cron requires both to match, " +
+		"but Kubernetes only one; put * in one of them, or write the step as 1-31/2 if one match is enough")
 )
 
 // Parse reads the five time fields of a crontab line, or a shorthand such as @daily, optionally after CRON_TZ=ZONE.
@@ -42,6 +44,9 @@ func Parse(text string, local *time.Location) (*Schedule, error) {
 	if !ok {
 		return nil, errInterval
 	}
+	if hasAmbiguousDays(fields) {
+		return nil, errAmbiguousDays
+	}
 
 	zone := spec.Location
 	if zone == time.Local { // The text names no zone.
@@ -53,6 +58,22 @@ func Parse(text string, local *time.Location) (*Schedule, error) {
 
 	spec.Location = time.UTC
 	return &Schedule{readings: spec, zone: zone, fixed: hasFixedTimes(fields)}, nil
+}
+
+// hasAmbiguousDays reports whether schedulers disagree on the days of a valid schedule. They do if both day fields are
+// restricted, and one of them begins with a star. A wrong guess would either lose runs or add some.
+func hasAmbiguousDays(fields []string) bool {
+	if len(fields) < 5 {
+		return false
+	}
+	day := fields[len(fields)-3]
+	weekday := fields[len(fields)-1]
+
+	everyDay := []string{"*", "*/1", "?"}
+	if slices.Contains(everyDay, day) || slices.Contains(everyDay, weekday) {
+		return false
+	}
+	return strings.HasPrefix(day, "*") || strings.HasPrefix(weekday, "*")
 }
 
 // hasFixedTimes reports whether cron treats a valid schedule as one with fixed times of the day. It does so unless the
