@@ -26,7 +26,7 @@
 //
 // # Files
 //
-//   - record.go and pause.go define the formats of records and pauses, and redact.go removes credentials from a record.
+//   - record.go and pause.go define the formats of records and pauses. Package redact removes their credentials.
 //   - recorder.go writes records, with pacer.go for outages, prune.go for old records, and support.go for stores that
 //     do not support them.
 //   - history.go reads records, and run.go describes one run. history_slots.go joins the slots of a job, and

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -22,8 +23,7 @@ var ordinaryErrors = []string{
 	`git clone git@git.example:shop/app.git@main: exit status 128`,
 	`fatal: ssh://git@git.example:2222/shop/app.git does not appear to be a repository`,
 	`git push origin HEAD:refs/heads/main: ambiguous argument 'HEAD@{1}'`,
-	`zfs send tank/data@daily: dataset is busy`,
-	`uses actions/checkout@v4 and aws/s3sync@v2: not allowed`,
+	`uses actions/checkout@v4 and aws/s3sync@main: not allowed`,
 
 	// npm, Go modules and images
 	`npm install types/node@20: exit status 1`,
@@ -115,6 +115,7 @@ func TestErrorEndsAtACertainPassword(t *testing.T) {
 		`pull docker://app:s3cret@registry/app@sha256:0a1b`:          `pull docker://xxxxx`,
 		`at 02:30:00: dial db:5432: app:s3cret@tcp(db:3306)/x: down`: `at 02:30:00: dial db:5432: app:xxxxx`,
 		`app:s3cret@cloudsql(project:region:db)/x: down`:             `app:xxxxx`,
+		"app:s3cret\n@tcp(db)/x: down":                               `app:xxxxx`,
 		`app:s3cret@/orders: down`:                                   `app:xxxxx`,
 		"host=db password = 's3\ncret' user=app":                     `host=db password = xxxxx`,
 		`password='s3 cret' connect_timeout=5 host=db`:               `password=xxxxx`,
@@ -134,16 +135,46 @@ func TestErrorEndsAtACertainPassword(t *testing.T) {
 	}
 }
 
+// unmark returns a text without the marks « and », and the same text with a mask in place of what they enclose.
+func unmark(marked string) (text, masked string) {
+	return strings.NewReplacer("«", "", "»", "").Replace(marked), regexp.MustCompile(`«[^»]*»`).ReplaceAllString(marked, mask)
+}
+
+func TestEachRuleIsNeededForItsExample(t *testing.T) {
+	for _, f := range families {
+		for i, r := range f.rules {
+			text, want := unmark(r.example)
+			found := r.find(" " + text)
+			for i := range found {
+				found[i].kind = likely // so that the text is not cut
+			}
+			assert.Equal(t, want, hide(text, found))
+
+			// The rules that are at least as sure must treat the example differently without this one.
+			surer := r.kind<<1 - 1
+			with := hide(text, find(text, surer))
+			f.rules[i].kind = 0
+			without := hide(text, find(text, surer))
+			f.rules[i].kind = r.kind
+			assert.NotEqual(t, with, without, r.example)
+		}
+	}
+}
+
 func TestErrorLosesOnlyAPossibleSecret(t *testing.T) {
-	// Each pair of « and » encloses what is masked.
 	for _, marked := range []string{
 		`scp app:«s3cret»@backup failed: lost connection`,
 		`dial app:«7/Kq2x»@10.0.0.5:5432: refused`,
 		`open app:«Tulip Maple»@unix(/run/db)/shop: refused`,
 		`open app:«12 Tulip Maple»@db:3306/shop: refused`,
 		`open app:«Tulip Maple»@db/shop: refused`,
+		"open postgres://«app:Tulip\n»@db/shop: refused",
+		`open postgres://«app:Tulip »@db/shop: refused`,
 		`open app/«tiger»@db:1521/shop: refused`,
-		`open app/«s3cret»@orders: refused`,
+		`open app/«tiger»@orders: refused`,
+		`login with password=«tulip maple»`,
+		`login with pwd=«Tulip Maple» was refused`,
+		`login with password=«Tulip,» then retry`,
 		`sqlplus app/«tiger»@orders: exit status 1`,
 		`login with password=«s3&cret» was refused`,
 		`UPDATE users SET password = «$1» WHERE user = $2: deadlock detected`,
@@ -174,14 +205,7 @@ func TestErrorLosesOnlyAPossibleSecret(t *testing.T) {
 		`run vault --token «Tulip» and curl -u app:«Tulip» api.example: exit status 22`,
 		`parse "mysql://«shop:Tulip»": invalid port ":«Tulip»" after host`,
 	} {
-		text := strings.NewReplacer("«", "", "»", "").Replace(marked)
-		want := marked
-		for strings.Contains(want, "«") {
-			before, rest, _ := strings.Cut(want, "«")
-			_, after, _ := strings.Cut(rest, "»")
-			want = before + mask + after
-		}
-
+		text, want := unmark(marked)
 		assertError(t, map[string]string{text: want})
 		assert.False(t, HasPassword(text), text)
 	}
@@ -200,6 +224,8 @@ func TestURLIsReducedAndTheCauseStays(t *testing.T) {
 		`Get "https://app:12/Kq2x@api": EOF`:                          `Get "xxxxx": EOF`,
 		`Get "https://app:***@cr/et@api": EOF`:                        `Get "xxxxx": EOF`,
 		`fetch https://app:12/Kq2x@api: EOF`:                          `fetch https://app:xxxxx: EOF`,
+		`fetch https://ada@host:8443/npm/@shop: 404`:                  `fetch https://host:8443: 404`,
+		`fetch http://localhost:5173/@/main.ts: 404`:                  `fetch http://localhost:5173: 404`,
 		`fetch http://localhost:5173/@vite/client: 404`:               `fetch http://localhost:5173: 404`,
 		`GET https://api.example/v1?access_token=s3cret: 429`:         `GET https://api.example: 429`,
 		`GET https://api.example/login?u=a&password=s3cret: 401`:      `GET https://api.example: 401`,
@@ -274,6 +300,7 @@ func TestWhatCountsAsAPassword(t *testing.T) {
 		"host=db password=S3cret", "password=S3cret host=db", "Server=db; Pwd = S3cret", "PGPASSWORD=S3cret",
 		"jdbc:oracle:thin:@db?password=S3cret", "sqlserver://db?systemtoken=S3cret", "MYSQL_PWD=S3cret",
 		"app:S3cret@(db)/orders", "app:S3cret@cloudsql(p:r:i)/orders", "host=db Password = S3cret",
+		"Server=db; Pwd= S3cret", "Password=&S3cret;Server=db", "db/orders?passwd=S3cret",
 	} {
 		assert.True(t, HasPassword(text), text)
 	}

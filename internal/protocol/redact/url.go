@@ -2,7 +2,6 @@ package redact
 
 import (
 	"net/url"
-	"regexp"
 	"strings"
 )
 
@@ -12,18 +11,18 @@ import (
 var (
 	// failedRequest matches the start of an error of net/http. Its quotes show where the URL ends, even if the URL has
 	// spaces or lacks a scheme.
-	failedRequest = regexp.MustCompile(`\b(?:Get|Head|Post|Put|Patch|Delete|Options) "(?:[^"\\]|\\.)*"`)
+	failedRequest = re(`\b(?:Get|Head|Post|Put|Patch|Delete|Options) "(?:[^"\\]|\\.)*"`)
 
 	// anyURL captures the scheme and the hosts. It leaves the punctuation at its end to the surrounding message.
-	anyURL = regexp.MustCompile(`(?i)([a-z][\w+.-]*://)(?:[^\s/?#"]*@)?([^\s/?#";]*)` +
+	anyURL = re(`(?i)([a-z][\w+.-]*://)(?:[^\s/?#"]*@)?([^\s/?#";]*)` +
 		`(?:[/?#;][^\s"]*[^\s"':,.;)>\]\\\x60]|[/?#])?`)
 
 	// plainURL matches the URL of a SQL database, a file, a repository or an image, up to its parameters. Its user and its
 	// path are names and not secrets.
-	plainURL = regexp.MustCompile(`^(?:` + sqlScheme + `|(?i:file|unix|s3|gs|ssh|git\+ssh|sftp|docker|oci)://)[^?;]*`)
+	plainURL = re(`^(?:` + sqlScheme + `|(?i:file|unix|s3|gs|ssh|git\+ssh|sftp|docker|oci)://)[^?;]*`)
 
 	// beforeWebValue matches a text that ends just before a value in the query of a web URL.
-	beforeWebValue = regexp.MustCompile(`(?i)\bhttps?://[^"]*[?&]\w+=$`)
+	beforeWebValue = re(`(?i)\bhttps?://[^"]*[?&]\w+=$`)
 )
 
 // isInWebQuery reports whether a finding lies within the query of a web URL. It then disappears with that query, and is no
@@ -31,7 +30,7 @@ var (
 func (f finding) isInWebQuery(text string) bool {
 	wordStart := strings.LastIndexAny(text[:f.start], " \t\r\n\f") + 1
 	outlastsURL := strings.ContainsAny(text[f.start:f.end], " \t\r\n\f\"")
-	return !outlastsURL && beforeWebValue.MatchString(text[wordStart:f.start])
+	return !outlastsURL && beforeWebValue().MatchString(text[wordStart:f.start])
 }
 
 // reduceRequest reduces the URL in a match of failedRequest to its host.
@@ -58,9 +57,9 @@ func hostMayBePassword(u *url.URL) bool {
 
 // reduceURL reduces a match of anyURL to its hosts. A plainURL loses only its parameters.
 func reduceURL(match string) string {
-	switch plain := plainURL.FindString(match); plain {
+	switch plain := plainURL().FindString(match); plain {
 	case "":
-		return anyURL.ReplaceAllString(match, "${1}${2}")
+		return anyURL().ReplaceAllString(match, "${1}${2}")
 	case match:
 		return match
 	default:
