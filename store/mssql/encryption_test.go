@@ -1,15 +1,18 @@
 package mssql_test
 
 import (
+	"context"
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim"
 	"github.com/aaravsoft/leasehold/internal/testkit/mssqlsim/tds"
+	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
@@ -69,5 +72,30 @@ func TestFailoverPartnerIsVerifiedUnderTheCommonName(t *testing.T) {
 		defer s.Close()
 		mssql.SetDialer(s, switchedOff(first))
 		assert.NoError(t, s.EnsureSchema(t.Context()))
+	})
+}
+
+func TestLockNamesAnUntrustedReplica(t *testing.T) {
+	t.Parallel()
+	bubble(t, "however the wait ends", func(t *testing.T) {
+		primary, replica := server(t), server(t)
+		s, err := mssql.OpenSim(withoutMode(primary, trust(t, primary)...), mssql.Config{Replicas: []string{withoutMode(replica)}})
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, s.Close()) })
+		require.NoError(t, s.EnsureSchema(t.Context()))
+		locks := client(t, s, mutex.Config{})
+		cause := "replica " + replica.Wire.Addr().String() + ": .*certificate is not trusted"
+
+		_, err = locks.Lock(t.Context(), "job")
+		require.ErrorIs(t, err, mutex.ErrMisconfigured)
+		assert.Regexp(t, cause, err.Error())
+
+		_, err = locks.Lock(t.Context(), "job", mutex.WithWait(time.Second))
+		assert.Regexp(t, cause, err)
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err = locks.Lock(ctx, "job")
+		assert.Regexp(t, cause, err)
 	})
 }
