@@ -38,7 +38,8 @@ type Schedule interface {
 //     looks like one that is still working. A crashed run is not retried, because it may have done its work.
 //   - The tick is more than 35 days ago, or the call has waited until well after the next tick.
 //
-// A run that fails keeps its tick too, unless it has [WithReopenOnFailure].
+// A run that fails or loses its lock keeps its tick, and later calls skip that tick without an error. To retry a run that
+// fails, pass [WithReopenOnFailure].
 func (c *Client) OncePerTick(ctx context.Context, name string, s Schedule,
 	fn func(context.Context) error, opts ...Option) (ran bool, err error) {
 	return c.runOrSkip(ctx, name, fn, append(slices.Clip(opts), WithSchedule(s)))

@@ -4,6 +4,7 @@ package job
 
 import (
 	"context"
+	"fmt"
 	"syscall"
 	"testing"
 	"time"
@@ -69,6 +70,32 @@ func TestSignalEndsTheWaitForATick(t *testing.T) {
 		assert.Equal(t, time.Second, r.took)
 		assert.False(t, r.tickIsTaken())
 	})
+}
+
+func TestCommandThatMayHaveCompletedIsNotRetried(t *testing.T) {
+	for name, test := range map[string]struct {
+		stop func(*rig)
+		err  error
+	}{
+		"its limit": {func(r *rig) { r.MaxHold = 14 * time.Second }, ErrMaxHold},
+		"a break":   {func(r *rig) { time.AfterFunc(time.Second, r.breakLock) }, ErrLost},
+	} {
+		for _, code := range []int{0, 3} {
+			withRig(t, fmt.Sprintf("exit code %d after %s", code, name), func(t *testing.T, r *rig) {
+				r.scheduleAt("@hourly")
+				r.Reopen = true
+				test.stop(r)
+				require.ErrorIs(t, r.runWith(&fakeProcess{runs: 15 * time.Second, deaf: true, code: code}), test.err)
+
+				_, err := r.rows.Get(t.Context(), jobs.TickRow(r.Name, time.Now().Truncate(time.Hour)))
+				if code == 0 {
+					assert.NoError(t, err, "the tick stays taken")
+				} else {
+					assert.ErrorIs(t, err, store.ErrNotFound)
+				}
+			})
+		}
+	}
 }
 
 func TestOtherWorkDoesNotUseUpATick(t *testing.T) {
