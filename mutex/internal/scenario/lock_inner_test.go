@@ -23,6 +23,8 @@ import (
 	"github.com/aaravsoft/leasehold/internal/testkit/emptydb"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	. "github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/memory"
 )
 
 // txRig is a client and its database.
@@ -206,6 +208,33 @@ func TestMinimumHoldOfAnInnerLockMustOutlastTheFence(t *testing.T) {
 			return err
 		}))
 	})
+}
+
+func TestMinimumHoldOfAnInnerLockCountsFromItsRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newTxRig(t)
+		x.c = x.on(&lateGrant{Store: x.mem, name: "m", delay: 500 * time.Millisecond}, three())
+		x.requireRefused(x.doTx(func(ctx context.Context) error {
+			_, err := x.c.Once(ctx, "m", time.Second, workFor(0))
+			time.Sleep(600 * time.Millisecond) // the store has freed the name by now
+			return err
+		}))
+	})
+}
+
+// lateGrant is a store whose grants of one name arrive late.
+type lateGrant struct {
+	*memory.Store
+	name  string
+	delay time.Duration
+}
+
+func (s *lateGrant) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
+	lease, err := s.Store.Acquire(ctx, c)
+	if c.Name == s.name {
+		time.Sleep(s.delay)
+	}
+	return lease, err
 }
 
 func TestDoTxFencesTheInnerLocksThatAreKept(t *testing.T) {
