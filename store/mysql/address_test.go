@@ -65,7 +65,7 @@ func TestAddressLeadsWhereItSays(t *testing.T) {
 		"app@unix(/run/mysqld.sock)/shop?strict=true":        "app asked unix /run/mysqld.sock shop preferred",
 		"app:@cloudsql-mysql(project:region:db)/shop":        "app asked cloudsql-mysql project:region:db shop preferred",
 	} {
-		a, err := parseAddress(text, "", secret.Fixed("asked"))
+		a, err := parseAddress(text, Config{Password: secret.Fixed("asked")})
 		if assert.NoError(t, err, text) {
 			assert.Equal(t, want, leadsTo(t, a), text)
 		}
@@ -114,7 +114,7 @@ func TestAddressIsRefusedWithoutItsPassword(t *testing.T) {
 		"mysql://app:S3cret@db/shop?ssl-ca=address.go":              "no certificate",
 		"mysql://app:S3cret@db/shop?ssl-cert=address.go":            "a certificate and its key",
 	} {
-		_, err := parseAddress(text, "", nil)
+		_, err := parseAddress(text, Config{})
 		if assert.ErrorIs(t, err, store.ErrInvalid, text) {
 			assert.ErrorContains(t, err, want, text)
 			assert.NotRegexp(t, "S3|cret", err.Error(), text)
@@ -128,19 +128,19 @@ func TestVariablesOfTheServerAreOnlyNamed(t *testing.T) {
 		"lock_wait_timeout=30", "autocommit=1", "allowAllFiles=true", "transaction_isolation=SERIALIZABLE",
 	} {
 		for _, server := range []string{"mysql://app@db/shop?", "app:pw@tcp(db)/shop?"} {
-			a, err := parseAddress(server+variable, "", nil)
+			a, err := parseAddress(server+variable, Config{})
 			require.NoError(t, err, variable)
 			assert.Contains(t, a.Warnings.Advice(), "is not used", variable)
 			assert.Contains(t, a.Warnings.Advice(), "your application's own pool", variable)
 		}
 	}
-	_, err := parseAddress("mysql://app@db/shop?sql-mode=REQUIRED", "", nil)
+	_, err := parseAddress("mysql://app@db/shop?sql-mode=REQUIRED", Config{})
 	assert.ErrorContains(t, err, "does not take the encryption", "that is a typing error")
 }
 
 func TestTimeoutsThatTheManualAsksForCauseNoWarning(t *testing.T) {
 	for _, server := range []string{"mysql://app@db/shop?", "app:pw@tcp(db)/shop?"} {
-		a, err := parseAddress(server+"wait_timeout=30&idle_transaction_timeout=30", "", nil)
+		a, err := parseAddress(server+"wait_timeout=30&idle_transaction_timeout=30", Config{})
 		require.NoError(t, err)
 		assert.Empty(t, a.Warnings, server)
 	}
@@ -157,7 +157,7 @@ func TestVerifyCAWithoutAnAuthorityVerifiesTheHostName(t *testing.T) {
 		"app@unix(/run/s)/shop?verifyServerCertificate=true": "app  unix /run/s shop ca",
 		"mysql://app@db/shop?ssl-mode=REQUIRED":              "app  tcp db:3306 shop required",
 	} {
-		a, err := parseAddress(text, "", nil)
+		a, err := parseAddress(text, Config{})
 		require.NoError(t, err, text)
 		assert.Equal(t, want, leadsTo(t, a), text)
 		assert.Empty(t, a.Warnings, text)
@@ -165,9 +165,25 @@ func TestVerifyCAWithoutAnAuthorityVerifiesTheHostName(t *testing.T) {
 }
 
 func TestParameterWithoutEffectIsNamed(t *testing.T) {
-	a, err := parseAddress("mysql://app@db/shop?serverTimezone=UTC&charset=utf8mb4&connection_limit=5", "", nil)
+	a, err := parseAddress("mysql://app@db/shop?serverTimezone=UTC&charset=utf8mb4&connection_limit=5", Config{})
 	require.NoError(t, err)
 	require.Len(t, a.Warnings, 2)
 	require.Contains(t, a.Warnings[0].Found, `"servertimezone" is not used`)
 	require.Contains(t, a.Warnings[1].Remedy, "Config.MaxConns")
+}
+
+func TestSchemaOfATenantRequiresAChosenTable(t *testing.T) {
+	const tenant = "mysql://app@db/shop?schema=tenant"
+	_, err := parseAddress(tenant, Config{})
+	require.ErrorIs(t, err, store.ErrInvalid)
+	require.ErrorContains(t, err, `--schema (in Go, Config.Schema), or "shop"`)
+
+	for _, cfg := range []Config{{Schema: "tenant"}, {Schema: "shop"}, {Table: "tenant_locks"}} {
+		_, err = parseAddress(tenant, cfg)
+		assert.NoError(t, err, cfg)
+	}
+	for _, shared := range []string{"shop", "public", ""} {
+		_, err = parseAddress("mysql://app@db/shop?schema="+shared, Config{})
+		assert.NoError(t, err, shared)
+	}
 }

@@ -22,6 +22,6 @@ func TestCertificatesMayHaveAByteOrderMark(t *testing.T) {
 	for file, block := range map[string]*pem.Block{"cert.pem": {Type: "CERTIFICATE", Bytes: cert}, "key.pem": {Type: "PRIVATE KEY", Bytes: key}} {
 		require.NoError(t, os.WriteFile(file, append([]byte("\ufeff"), pem.EncodeToMemory(block)...), 0o600))
 	}
-	_, err = parseAddress("mysql://app@db/shop?ssl-ca=cert.pem&ssl-cert=cert.pem&ssl-key=key.pem", "", nil)
+	_, err = parseAddress("mysql://app@db/shop?ssl-ca=cert.pem&ssl-cert=cert.pem&ssl-key=key.pem", Config{})
 	require.NoError(t, err)
 }

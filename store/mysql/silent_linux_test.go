@@ -18,7 +18,7 @@ func TestSilentConnectionIsRecognized(t *testing.T) {
 	t.Parallel()
 	pace.SkipUnlessExhaustive(t)
 	server := mysqltest.Shared(t)
-	at, err := parseAddress(mysqltest.URL(server.Address(), server.Database(t)), "", nil)
+	at, err := parseAddress(mysqltest.URL(server.Address(), server.Database(t)), Config{})
 	require.NoError(t, err)
 	db := sql.OpenDB(anyRoleConnector(at))
 	defer db.Close()

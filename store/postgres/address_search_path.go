@@ -19,8 +19,7 @@ var errSearchPath = fmt.Errorf("%w search_path in the connection string, PGOPTIO
 // path instead would move the locks of running programs. settings are the driver's run-time parameters, which include
 // PGOPTIONS and those of a service.
 func checkSearchPath(settings map[string]string, cfg Config) error {
-	choosesTable := cfg.Schema != "" || cfg.Table != ""
-	if !choosesTable && separatesTenants(searchPath(settings)) {
+	if !cfg.choosesTable() && separatesTenants(searchPath(settings)) {
 		return errSearchPath
 	}
 	return nil

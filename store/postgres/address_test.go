@@ -41,7 +41,7 @@ var addresses = []struct{ text, to, says string }{
 	{"dbname=orders TimeZone=Asia/Seoul password=S3cret;db=1", "me@pghost:5432/orders", ""},
 
 	// Parts without an effect.
-	{"postgres://db/orders?currentSchema=tenant", "me@db:5432/orders", "--schema"},
+	{"postgres://db/orders?schema=public", "me@db:5432/orders", `"schema" is not used`},
 	{"postgres://db/orders?ssl=false", "me@db:5432/orders", "sslmode="},
 	{"postgres://db/orders?pool_max_conns=2", "me@db:5432/orders", ""},
 	{"postgres://db/orders?pgbouncer=true&connection_limit=1", "me@db:5432/orders", `"connection_limit" is not used`},
@@ -63,6 +63,7 @@ var addresses = []struct{ text, to, says string }{
 
 	// The driver would go elsewhere.
 	{" \n", "", "empty"},
+	{"postgres://db/orders?currentSchema=tenant", "", "--schema"},
 	{"jdbc:postgresql://db/orders?password=S3cret", "", "JDBC"},
 	{"Postgres://app:S3cret@db/orders?sslmode=disable", "", "capital"},
 	{"postgresql+psycopg2://app:S3cret@db/orders?a=b", "", "SQLAlchemy"},

@@ -59,6 +59,9 @@ type table struct {
 	name   string
 }
 
+// choosesTable reports whether the caller has said where the locks are, even if that is the default.
+func (c Config) choosesTable() bool { return c.Schema != "" || c.Table != "" }
+
 func (c Config) table() (table, error) {
 	t := table{
 		schema: cmp.Or(strings.Clone(c.Schema), dialect.DefaultSchema),
