@@ -172,7 +172,7 @@ func TestDashboardCountsAreTrueOnEveryStore(t *testing.T) {
 			})
 			synctest.Test(t, func(t *testing.T) {
 				page := dashboardText(bridge, "/")
-				assert.Contains(t, page, "Freeze 600 held 1 waited for 0 expiring 1 broken 1 job needs attention")
+				assert.Contains(t, page, "Freeze 600 held 1 waited for 0 expiring 1 broken 208 jobs 1 paused 1 job needs attention")
 				assert.Regexp(t, `Lease left zone broken [^/]* invoice/99 web1 [^/]* web2 waiting`, page)
 				assert.Regexp(t, `Jobs 1 did not succeed 1 paused .* of 208 jobs.* newest last weekly failed disk full`, page)
 
