@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"database/sql"
 	"reflect"
 	"weak"
 )
@@ -21,4 +22,19 @@ func identify(tx any) txID {
 		return txID{tx}
 	}
 	return txID{new(byte)} // comparing tx would panic, so it gets an ID that equals no other
+}
+
+// unwrapTx returns the *sql.Tx that tx embeds, as the transactions of sqlx and bun do. It returns tx if there is none.
+func unwrapTx(tx any) any {
+	v := reflect.Indirect(reflect.ValueOf(tx))
+	if v.Kind() != reflect.Struct {
+		return tx
+	}
+
+	for i := range v.NumField() {
+		if field := v.Type().Field(i); field.Anonymous && field.IsExported() && field.Type == reflect.TypeFor[*sql.Tx]() {
+			return v.Field(i).Interface()
+		}
+	}
+	return tx
 }
