@@ -96,8 +96,8 @@ func (g *Guard) standIn() *Guard {
 
 // carriedLocks returns the locks that have to learn of a commit under the guard, including the guard's own lock.
 //
-// These are the locks that its context carries, and those that the context of its Lock or Join has carried. The two differ
-// after mutex.WithParent, for example, so the guard keeps the latter in carriedByCall.
+// Most of them are carried by the guard's context. But with mutex.WithParent, for example, that context does not derive from
+// the one that was passed to Lock or Join. The guard keeps the locks of that other context in carriedByCall.
 func (g *Guard) carriedLocks() []lockRef { return locksOf(Carried(g.Context())) }
 
 // locksOf returns the locks of the guards, and the locks in their carriedByCall fields. It lists each lock once, and leaves

@@ -55,7 +55,7 @@ func (g *Guard) runFunction(tx link.Tx) (*innerLocks, error) {
 // InnerLocks implements [link.Guard].
 func (linked) InnerLocks(ctx context.Context, client *link.Client) link.InnerLocks {
 	if ctx.Value(innerKey{}) == nil {
-		return nil // spares most calls the walk
+		return nil // most calls are outside any DoTx, and need not search the contexts
 	}
 
 	for g, ctx := range callPath(ctx) {
@@ -134,7 +134,7 @@ func (in *innerLocks) grantsToFence() ([]*Control, error) {
 	return slices.Concat(in.held...), in.check()
 }
 
-// check returns an error if a lock that needs no fence keeps the transaction from committing now.
+// check returns an error if a lock that a sweep has removed was lost, or if its name is free by now.
 func (in *innerLocks) check() error {
 	switch {
 	case in.firstFree != "" && !time.Now().Before(in.freeAt):

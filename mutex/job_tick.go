@@ -69,8 +69,8 @@ func (s *tickStart) begin(ctx context.Context, o options) result {
 	return r
 }
 
-// attemptUntilDecided repeats the attempt while the store is unavailable, or while the holder of the name may still take
-// the tick or leave it. late is how long an unavailable store has delayed the run.
+// attemptUntilDecided retries while the store is unavailable, or while it is not yet known whether the holder of the name
+// will take the tick. late is how long an unavailable store has delayed the run.
 func (s *tickStart) attemptUntilDecided(ctx context.Context, o options) (r result, late time.Duration) {
 	storeWait := o.wait
 	if o.wait < 0 {
@@ -133,7 +133,7 @@ func (s *tickStart) endOfWait(o options, held *HeldError) time.Time {
 
 // attempt acquires both the job's name and the tick, or neither. It waits for the name until inLineUntil.
 func (s *tickStart) attempt(ctx context.Context, o options, inLineUntil time.Time) result {
-	// The read lets a start that comes too late leave the job's name alone, at the cost of one request.
+	// Read first, so that a start whose tick is taken costs one request, and does not lock the job's name.
 	if err := s.checkTick(ctx, o); err != nil {
 		return result{err: err}
 	}
@@ -172,7 +172,7 @@ func (s *tickStart) checkTick(ctx context.Context, o options) error {
 
 // lockJob acquires the lock under which the work runs.
 func (s *tickStart) lockJob(ctx context.Context, o options, inLineUntil time.Time) result {
-	// An attempt that gives its lock back must leave nothing in the history, and no end of a hold for the tracer.
+	// If this attempt gives its lock back, neither the history nor the tracer must report that as the end of a run.
 	o.record = &runRecord{}
 	o.trace = o.trace.fresh()
 
@@ -212,7 +212,7 @@ func (s *tickStart) takeTick(ctx context.Context, o options, job result) error {
 		return fmt.Errorf("taking the tick of %v: %w", s.tick, got.err)
 	}
 
-	// The job's lock must know of the tick before it is checked. Otherwise its loss could go unnoticed by both.
+	// Attach the tick before checking the job's lock. Otherwise a loss between the two steps would not stop the tick's renewals.
 	job.held.tick.Store(&heldTick{guard: got.guard, held: got.held, tick: s.tick})
 
 	switch loss := job.guard.Err(); {
@@ -257,7 +257,7 @@ func (s *tickStart) reportRefusal(err error) {
 	s.client.events.emit(evRefused, Event{Name: s.name, Waited: time.Since(s.began), Err: err})
 }
 
-// sleep waits for d. It returns an error if the caller has left or the client is closed, even if d is not positive.
+// sleep waits for d. It returns an error if a context is canceled or the client is closed, even if d is not positive.
 func (s *tickStart) sleep(ctx context.Context, o options, d time.Duration) error {
 	parent := cmp.Or(o.parent, ctx)
 	if d > 0 {

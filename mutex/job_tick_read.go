@@ -24,7 +24,7 @@ type tickRead struct {
 	done  chan struct{}
 }
 
-// readTick returns the row of a tick. It returns the zero Lease if there is none, or if no prompt read could show it.
+// readTick returns the row of a tick. It returns the zero Lease if there is none, or if the read fails or takes too long.
 func (c *Client) readTick(ctx context.Context, name string) store.Lease {
 	if c.isRequesting(name) {
 		return store.Lease{} // the row may come from a request that this client has given up, and is about to be deleted
