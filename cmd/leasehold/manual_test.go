@@ -33,13 +33,14 @@ func shellWords(line string) []string {
 	return words
 }
 
-// invocations returns the arguments of every call of the CLI in the shell samples of a page.
+// invocations returns the arguments of every call of the CLI in the shell samples of a page. It replaces the placeholder
+// for a time zone, as a reader would.
 func invocations(t *testing.T, page string) (all [][]string) {
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)
 	for _, block := range shellBlock.FindAllStringSubmatch(strings.ReplaceAll(string(text), "\r\n", "\n"), -1) {
 		for _, found := range invocation.FindAllStringSubmatch(block[1], -1) {
-			all = append(all, shellWords(found[1]))
+			all = append(all, shellWords(strings.ReplaceAll(found[1], "YOUR_ZONE", "Europe/Berlin")))
 		}
 	}
 	return all
