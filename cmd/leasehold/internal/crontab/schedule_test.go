@@ -25,7 +25,7 @@ func TestNextWhenTheClocksChange(t *testing.T) {
 		{"*/30 2 * * *", autumn, []string{"31 02:00 CEST", "31 02:30 CEST", "31 02:00 CET", "31 02:30 CET"}},
 		{"0 12 * * *", "2040-12-30T13:00:00+01:00", []string{"31 12:00 CET", "01 12:00 CET"}}, // a leap year ends
 	} {
-		s, err := Parse("CRON_TZ=Europe/Berlin "+test.text, time.UTC)
+		s, err := Parse("CRON_TZ=Europe/Berlin " + test.text)
 		require.NoError(t, err)
 		tick, err := time.Parse(time.RFC3339, test.after)
 		require.NoError(t, err)
@@ -65,7 +65,7 @@ func TestNextAgreesWithCronFromEveryMoment(t *testing.T) {
 		for range 2 {
 			_, change = change.ZoneBounds()
 			for _, text := range []string{"@daily", "15,45 0-2,23 * * *", "*/20 0-2,23 * * *", "10 * * * *"} {
-				s, err := Parse("CRON_TZ="+name+" "+text, time.UTC)
+				s, err := Parse("CRON_TZ=" + name + " " + text)
 				require.NoError(t, err)
 
 				moment := change.Add(-3 * time.Hour)

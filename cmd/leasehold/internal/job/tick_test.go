@@ -19,7 +19,7 @@ import (
 
 // scheduleAt gives the job a schedule. The fake clock begins at midnight.
 func (r *rig) scheduleAt(text string) {
-	schedule, err := crontab.Parse(text, time.UTC)
+	schedule, err := crontab.Parse("CRON_TZ=UTC " + text)
 	require.NoError(r.t, err)
 	r.Schedule = schedule
 	r.Wait = 0
