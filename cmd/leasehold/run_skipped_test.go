@@ -48,6 +48,7 @@ func TestSkipIsSilentOnlyIfItIsRoutine(t *testing.T) {
 			said := func(level display.Level) string {
 				var text strings.Builder
 				a := &app{notices: display.NewNotices(&text)}
+				a.newRoot() // defines the flags that a printed command repeats
 				a.notices.Level = level
 				a.tellSkipped(runOptions{Job: test.job}, test.skip)
 				a.notices.Flush()
