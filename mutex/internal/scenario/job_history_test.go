@@ -118,6 +118,22 @@ func TestHistoryTellsOutcomesApart(t *testing.T) {
 	})
 }
 
+func TestHistoryHasTheTickOfEachRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		c := r.healthy(Config{})
+		r.sleepUntil(20 * time.Minute)
+		require.True(t, startHourly(t, c))
+		r.sleepUntil(40 * time.Minute)
+		require.NoError(t, c.Do(t.Context(), "job", works(0, nil), WithHistory(time.Hour)))
+
+		runs := history(t, c, "job")
+		require.Len(t, runs, 2)
+		assert.Zero(t, runs[0].Tick)
+		assert.WithinDuration(t, r.start, runs[1].Tick, 0)
+	})
+}
+
 func TestHistoryIsBounded(t *testing.T) {
 	bubble(t, "ten runs and the last success, until the job has not run for 35 days", func(t *testing.T) {
 		r := newRig(t)

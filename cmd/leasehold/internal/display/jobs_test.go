@@ -1,0 +1,46 @@
+package display
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+func TestRunsShowTicks(t *testing.T) {
+	tick := time.Date(2027, 1, 5, 0, 0, 0, 0, time.FixedZone("", 3600))
+	runs := []jobs.Run{
+		{Owner: store.NewOwner("ada"), Began: tick, Took: time.Second, Outcome: jobs.Succeeded},
+		{Owner: store.NewOwner("web1"), Began: tick, Tick: tick, Took: time.Second, Outcome: jobs.Failed, Code: 3},
+		{Owner: store.NewOwner("web2"), Began: tick, Tick: tick.AddDate(0, 0, -1), Took: time.Second, Outcome: jobs.Succeeded},
+	}
+	table := func(runs []jobs.Run, width int) string { // the time of the beginning depends on this machine's zone
+		return "\n" + strings.ReplaceAll(Runs(runs, width), Stamp(tick), "2027-01-04 23:00:00 +0000")
+	}
+
+	const wide = `
+BEGAN                      BY    TOOK  OUTCOME               TICK
+2027-01-04 23:00:00 +0000  ada   1s    succeeded
+2027-01-04 23:00:00 +0000  web1  1s    failed (exit code 3)  2027-01-05T00:00:00+01:00
+2027-01-04 23:00:00 +0000  web2  1s    succeeded             2027-01-04T00:00:00+01:00
+`
+	assert.Equal(t, wide, table(runs, 0))
+	assert.Equal(t, wide, table(runs, 86))
+	assert.Equal(t, `
+BEGAN                      BY    TOOK  OUTCOME
+2027-01-04 23:00:00 +0000  ada   1s    succeeded
+2027-01-04 23:00:00 +0000  web1  1s    failed (tick 2027-01-05T00:00:00+01:00; exit
+                                       code 3)
+2027-01-04 23:00:00 +0000  web2  1s    succeeded (tick 2027-01-04T00:00:00+01:00)
+`, table(runs, 85))
+	assert.Equal(t, `
+BEGAN                      BY   TOOK  OUTCOME
+2027-01-04 23:00:00 +0000  ada  1s    succeeded
+`, table(runs[:1], 0))
+
+	assert.Equal(t, tick.UTC(), NewRunRow(runs[1]).Tick)
+}
