@@ -109,3 +109,21 @@ func TestOtherWorkDoesNotUseUpATick(t *testing.T) {
 		assert.False(t, r.tickIsTaken())
 	})
 }
+
+func TestOnlyAPastTimeIsRecordedAsAGivenTick(t *testing.T) {
+	for text, recorded := range map[string]bool{
+		"2020-01-01T03:00:00Z":      true,
+		"2020-01-01T00:00:00+01:00": true,
+		"":                          false,
+		"yesterday":                 false,
+		"9999-01-01T03:00:00Z":      false,
+		"0000-01-01T00:00:00+01:00": false, // in UTC, JSON cannot encode its year
+	} {
+		tick := givenTick([]string{tickVar + "=" + text})
+		if recorded {
+			assert.Equal(t, text, tick.Format(time.RFC3339))
+		} else {
+			assert.Zero(t, tick, text)
+		}
+	}
+}

@@ -1,0 +1,184 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"math"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/address"
+	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
+	"github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/store/memory"
+)
+
+func expect(t *testing.T, schedule string, within time.Duration) expectation {
+	t.Helper()
+	want := expectation{within: within}
+	require.NoError(t, (&scheduleFlag{schedule: &want.schedule}).Set(schedule))
+	return want
+}
+
+// successAt returns the history of a job whose only run was for a tick, as it is read at now by the database's clock.
+func successAt(tick string, now time.Time) jobs.History {
+	at := must(time.Parse(time.RFC3339, tick))
+	return jobs.History{{Tick: at, Began: at, Age: now.Sub(at), TTL: time.Minute, Outcome: jobs.Succeeded}}
+}
+
+// The times are far from this machine's clock, so the test also shows that only the database's clock counts.
+func TestCheckExpectsEachTickInTime(t *testing.T) {
+	const within = 20 * time.Minute
+	for name, c := range map[string]struct {
+		schedule string
+		ticks    []string // consecutive
+	}{
+		"a weekend": {"CRON_TZ=UTC 0 3 * * 1-5", []string{
+			"2021-01-08T03:00:00Z", "2021-01-11T03:00:00Z", "2021-01-12T03:00:00Z",
+		}},
+		"a fixed time in a skipped hour": {"CRON_TZ=Europe/Berlin 30 2 * * *", []string{
+			"2021-03-27T02:30:00+01:00", "2021-03-28T03:00:00+02:00", "2021-03-29T02:30:00+02:00",
+		}},
+		"a fixed time in a repeated hour": {"CRON_TZ=Europe/Berlin 30 2 * * *", []string{
+			"2021-10-30T02:30:00+02:00", "2021-10-31T02:30:00+02:00", "2021-11-01T02:30:00+01:00",
+		}},
+		"every hour but the skipped one": {"CRON_TZ=America/New_York 30 * * * *", []string{
+			"2061-03-13T00:30:00-05:00", "2061-03-13T01:30:00-05:00", "2061-03-13T03:30:00-04:00",
+		}},
+		"every hour and the repeated one": {"CRON_TZ=America/New_York 30 * * * *", []string{
+			"2021-11-07T01:30:00-04:00", "2021-11-07T01:30:00-05:00", "2021-11-07T02:30:00-05:00",
+		}},
+		"a skipped midnight": {"CRON_TZ=America/Santiago @daily", []string{
+			"2021-09-04T00:00:00-04:00", "2021-09-05T01:00:00-03:00", "2021-09-06T00:00:00-03:00",
+		}},
+		"the day before a skipped midnight": {"CRON_TZ=America/Santiago 0 12 * * 6", []string{
+			"2021-08-28T12:00:00-04:00", "2021-09-04T12:00:00-04:00", "2021-09-11T12:00:00-03:00",
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			want := expect(t, c.schedule, within)
+			for i, tick := range c.ticks[1:] {
+				previous := c.ticks[i]
+				deadline := must(time.Parse(time.RFC3339, tick)).Add(within)
+
+				found := must(want.judge(successAt(previous, deadline.Add(-time.Second))))
+				assert.True(t, found.met, found.text)
+				assert.Contains(t, found.text, "covers the tick of "+previous)
+
+				found = must(want.judge(successAt(previous, deadline)))
+				assert.Equal(t, finding{text: "has not succeeded for the tick of " + tick}, found)
+
+				found = must(want.judge(successAt(tick, deadline)))
+				assert.True(t, found.met, found.text)
+			}
+		})
+	}
+}
+
+func TestCheckAcceptsAnySuccessWithinTheLongestTime(t *testing.T) {
+	want := expect(t, "CRON_TZ=Europe/Berlin 0 3 * * *", math.MaxInt64)
+	assert.True(t, must(want.judge(successAt("2021-01-08T03:00:00+01:00", time.Now()))).met)
+	assert.False(t, must(want.judge(nil)).met)
+}
+
+// checked returns the exit code of a check of "job", and all that it prints.
+func checked(t *testing.T, st jobs.Store, want expectation) (code int, text string) {
+	t.Helper()
+	var said strings.Builder
+	a := &app{stdout: tempFile(t), notices: display.NewNotices(&said), address: &address.Settings{}}
+	if err := a.check(t.Context(), st, "job", want); err != nil {
+		code = codeOf(err)
+	}
+	a.notices.Flush()
+	return code, contents(t, a.stdout) + said.String()
+}
+
+func TestCheckAlertsForARunThatIsStillWorking(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // the clock starts on 2000-01-01
+		st := memory.New()
+		locks := must(mutex.New(st, mutex.Config{}))
+		defer locks.Close(context.Background())
+		want := expect(t, "CRON_TZ=UTC @hourly", time.Minute)
+		must(locks.OncePerTick(t.Context(), "job", want.schedule, func(context.Context) error { return nil }))
+
+		time.Sleep(time.Hour)
+		must(locks.OncePerTick(t.Context(), "job", want.schedule, func(context.Context) error {
+			time.Sleep(time.Minute - time.Second)
+			code, text := checked(t, st, want)
+			assert.Zero(t, code, text)
+
+			time.Sleep(time.Second)
+			code, text = checked(t, st, want)
+			assert.Equal(t, codeNoMatch, code)
+			assert.Regexp(t, `^"job" has not succeeded for the tick of 2000-01-01T01:00:00Z; last run.*: running`, text)
+			return nil
+		}))
+
+		code, text := checked(t, st, want)
+		assert.Zero(t, code, text)
+	})
+}
+
+func TestCheckWarnsBeforeAHistoryExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const day = 24 * time.Hour
+		st := memory.New()
+		locks := must(mutex.New(st, mutex.Config{}))
+		defer locks.Close(context.Background())
+		want := expect(t, "CRON_TZ=UTC @monthly", 90*time.Minute)
+		succeed := func(keep time.Duration) {
+			must(locks.OncePerTick(t.Context(), "job", want.schedule, func(context.Context) error { return nil }, mutex.WithHistory(keep)))
+		}
+
+		succeed(7 * day)
+		code, text := checked(t, st, want)
+		assert.Zero(t, code)
+		assert.Contains(t, text, "remembered for only 7d; to look back further, run the job with --history 32d\n")
+
+		time.Sleep(8 * day)
+		code, text = checked(t, st, want)
+		assert.Equal(t, codeNoMatch, code)
+		assert.Contains(t, text, "has not succeeded for the tick of 2000-01-01T00:00:00Z; no run is known")
+
+		time.Sleep(23 * day)
+		succeed(32 * day)
+		code, text = checked(t, st, want)
+		assert.Zero(t, code)
+		assert.NotContains(t, text, "remembered")
+	})
+}
+
+func TestShowFollowsTheLastTick(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := memory.New()
+		locks := must(mutex.New(st, mutex.Config{}))
+		defer locks.Close(context.Background())
+		hourly := expect(t, "CRON_TZ=UTC @hourly", 0).schedule
+		start := func(result error) {
+			ran, _ := locks.OncePerTick(t.Context(), "job", hourly, func(context.Context) error { return result }, mutex.WithReopenOnFailure())
+			require.True(t, ran)
+		}
+		shown := func() string {
+			rows := must(lastTick(t.Context(), st, "job", must(readHistory(t.Context(), st, "job"))))
+			return display.Align(rows)
+		}
+
+		start(nil)
+		assert.Contains(t, shown(), "T00:00:00Z, taken by")
+
+		time.Sleep(time.Hour) // the row of the first tick is still there
+		start(errors.New("the disk is full"))
+		assert.Contains(t, shown(), "T01:00:00Z, free again")
+		start(nil)
+		assert.Contains(t, shown(), "T01:00:00Z, taken by")
+
+		time.Sleep(24 * time.Hour)
+		assert.Contains(t, shown(), "T01:00:00Z, done by")
+	})
+}
