@@ -1,0 +1,187 @@
+package jobs
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/store"
+	"github.com/aaravsoft/leasehold/store/memory"
+)
+
+func TestFailureLastsUntilASuccessHasBegunAfterIt(t *testing.T) {
+	at := func(second, slot int, outcome Outcome, took time.Duration) Run {
+		r := inSlot(slot, 3, outcome, took)
+		r.Began = time.Unix(int64(second), 0)
+		return r
+	}
+
+	for name, c := range map[string]struct {
+		newestFirst History
+		failed      bool
+	}{
+		"a success that began before it":    {History{at(2, 2, Failed, 0), at(1, 1, Succeeded, time.Hour)}, true},
+		"a success that began during it":    {History{at(2, 2, Succeeded, time.Hour), at(1, 1, Failed, time.Minute)}, true},
+		"a success that began with it":      {History{at(1, 2, Succeeded, time.Hour), at(1, 1, Failed, 0)}, true},
+		"a success that began at its end":   {History{at(2, 2, Succeeded, 0), at(1, 1, Failed, time.Second)}, false},
+		"a success of the same time, later": {History{at(1, 1, Succeeded, 0), at(1, 1, Failed, 0)}, false},
+		"a failure of the same time, later": {History{at(1, 1, Failed, 0), at(1, 1, Succeeded, 0)}, true},
+		"one success beside, one after":     {History{at(9, 2, Succeeded, 0), at(2, 3, Succeeded, time.Hour), at(1, 1, Lost, 5*time.Second)}, false},
+		"a success after only one of two":   {History{at(9, 2, Succeeded, 0), at(2, 2, Failed, 0), at(1, 1, Stopped, time.Hour)}, true},
+	} {
+		_, failed := c.newestFirst.Failure()
+		assert.Equal(t, c.failed, failed, name)
+	}
+}
+
+// slotWorld runs the job "sync" in several slots, and remembers what has really happened.
+type slotWorld struct {
+	*testing.T
+	st      *memory.Store
+	working map[int]Run // by slot
+	crashed []Run       // the runs whose locks still have their rows
+
+	wentWrong    time.Time // when a run last failed or crashed
+	successBegan time.Time // the latest beginning of a run that has succeeded
+	steps        []string
+}
+
+const worldSlots = 3
+
+func (w *slotWorld) record(r Run) {
+	_, err := w.st.Acquire(w.Context(), r.claim(store.MaxHold))
+	require.NoError(w, err)
+	require.NoError(w, prune(w.Context(), w.st, r.Name, store.MaxHold))
+}
+
+// lockOf returns a claim that outlasts a crash, as a lock with a minimum hold does.
+func lockOf(r Run) store.Claim { return store.Claim{Name: r.Name, Owner: r.Owner, TTL: 24 * time.Hour} }
+
+func (w *slotWorld) release(r Run) {
+	_, err := w.st.Release(w.Context(), []store.Claim{lockOf(r)})
+	require.NoError(w, err)
+}
+
+// pass lets time go by, while the runs that are working renew their locks.
+func (w *slotWorld) pass(d time.Duration) {
+	time.Sleep(d)
+	for _, r := range w.working {
+		_, err := w.st.Renew(w.Context(), []store.Claim{lockOf(r)})
+		require.NoError(w, err)
+	}
+}
+
+func (w *slotWorld) begin(slot int) {
+	r := inSlot(slot, worldSlots, Running, 0)
+	r.Owner = store.NewOwner("web")
+	r.Began = time.Now()
+	for _, crashed := range w.crashed {
+		if crashed.Name == r.Name {
+			w.release(crashed)
+		}
+	}
+
+	_, err := w.st.Acquire(w.Context(), lockOf(r))
+	require.NoError(w, err)
+	w.record(r)
+	w.working[slot] = r
+}
+
+func (w *slotWorld) end(slot int, outcome Outcome) {
+	r := w.working[slot]
+	delete(w.working, slot)
+
+	switch {
+	case outcome != Succeeded:
+		w.wentWrong = time.Now()
+	case r.Began.After(w.successBegan):
+		w.successBegan = r.Began
+	}
+
+	if outcome == Unfinished {
+		w.crashed = append(w.crashed, r)
+		w.pass(r.TTL)
+		return
+	}
+	r.Outcome = outcome
+	r.Took = time.Since(r.Began)
+	w.release(r)
+	w.record(r)
+}
+
+func (w *slotWorld) sweep() {
+	for _, r := range w.crashed {
+		w.release(r)
+	}
+	w.crashed = nil
+}
+
+func (w *slotWorld) job() Job {
+	overview, err := ReadOverview(w.Context(), w.st, "", Limit{})
+	require.NoError(w, err)
+	require.Len(w, overview.Jobs, 1)
+	return overview.Jobs[0]
+}
+
+// status returns what the dashboard and the CLI show.
+func (w *slotWorld) status() string {
+	job := w.job()
+	failure, _ := job.History.Failure()
+	return fmt.Sprint(job.Current.Owner, job.Current.Outcome, job.NeedsAttention(), failure.Owner)
+}
+
+func TestStatusChangesOnlyWhenTheJobRuns(t *testing.T) {
+	outcomes := append(slices.Repeat([]Outcome{Succeeded}, 6), Failed, Unfinished)
+	for seed := range uint64(20) {
+		synctest.Test(t, func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			w := &slotWorld{T: t, st: memory.New(), working: map[int]Run{}}
+			w.begin(1)
+
+			for range 50 {
+				w.pass(time.Second)
+				slot := 1 + random.IntN(worldSlots)
+				if _, working := w.working[slot]; working {
+					outcome := outcomes[random.IntN(len(outcomes))]
+					w.steps = append(w.steps, fmt.Sprint(slot, " ", outcome))
+					w.end(slot, outcome)
+				} else {
+					w.steps = append(w.steps, fmt.Sprint(slot, " begins"))
+					w.begin(slot)
+				}
+
+				// The records do not show when a run has crashed, so its job may need attention for longer than this.
+				job := w.job()
+				if w.wentWrong.After(w.successBegan) {
+					require.True(t, job.NeedsAttention(), "seed %d hides a failure: %q", seed, w.steps)
+				} else if failure, failed := job.History.Failure(); failed {
+					require.Equal(t, Unfinished, failure.Outcome, "seed %d keeps a failure: %q", seed, w.steps)
+				}
+
+				if random.IntN(8) == 0 {
+					before := w.status()
+					w.steps = append(w.steps, "sweep")
+					w.pass(10 * time.Minute)
+					w.sweep()
+					require.Equal(t, before, w.status(), "seed %d: %q", seed, w.steps)
+				}
+			}
+
+			// The job recovers once each slot has had a success.
+			for slot := 1; slot <= worldSlots; slot++ {
+				if _, working := w.working[slot]; !working {
+					w.begin(slot)
+				}
+				w.pass(time.Second)
+				w.end(slot, Succeeded)
+			}
+			require.False(t, w.job().NeedsAttention(), "seed %d: %q", seed, w.steps)
+		})
+	}
+}
