@@ -80,6 +80,10 @@ func TestJobsInChromium(t *testing.T) {
 	b.await(`/read ([2-9]|\d\d) seconds ago/.test($("#frozen").innerText)`) // the shared reading has ended
 	b.await(`$("#pause").click(), true`)
 	b.await(`$("#jobs tbody th small").innerText == "repairing" && ` + note + ` == ` + muted)
+
+	t.Log("the pauses of all slots are one mark in the history")
+	b.picture("slots-paused")
+	b.await(`$$(".runs span").map(e => e.className) == "succeeded,succeeded,failed,paused"`)
 }
 
 func TestOldRowsAreMarkedInChromium(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -78,6 +79,57 @@ func TestPageShowsAScheduledJobButNotItsTicks(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, 1, strings.Count(page(), "report"))
 		assert.Contains(t, page(), "report succeeded")
+	})
+}
+
+func TestDetailsOfARunShowItsTick(t *testing.T) {
+	withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
+		page := func() *httptest.ResponseRecorder {
+			synctest.Wait()
+			return get(dashboard.Handler(st, dashboard.Config{}), "/")
+		}
+		require.NoError(t, locks.Do(t.Context(), "report", succeed, mutex.WithHistory(24*time.Hour)))
+		assert.NotContains(t, page().Body.String(), "tick", "a run without a schedule has none")
+
+		time.Sleep(80 * time.Minute)
+		_, err := locks.OncePerTick(t.Context(), "report", hourly{}, succeed)
+		require.NoError(t, err)
+		assert.Contains(t, words(page()), "Jan 1, 01:20:00 UTC tick Jan 1, 01:00:00 UTC")
+		assert.Contains(t, page().Body.String(), `title="Jan 1, 01:20:00 UTC, web1, tick Jan 1, 01:00:00 UTC: succeeded"`)
+		assert.Contains(t, page().Body.String(), `title="Jan 1, 00:00:00 UTC, web1: succeeded"`)
+	})
+}
+
+func TestPausesOfSlotsAreOneMarkInTheHistory(t *testing.T) {
+	withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
+		mark := regexp.MustCompile(`class="(\w+)" role="img"`)
+		marks := func() (outcomes []string) {
+			synctest.Wait()
+			page := get(dashboard.Handler(st, dashboard.Config{}), "/").Body.String()
+			for _, match := range mark.FindAllStringSubmatch(page, -1) {
+				outcomes = append(outcomes, match[1])
+			}
+			return outcomes
+		}
+		run := func(work func(context.Context) error) {
+			_ = locks.Counted("sync", 12).Do(t.Context(), work, mutex.WithHistory(time.Hour))
+			time.Sleep(time.Second)
+		}
+		pause := func() {
+			require.NoError(t, locks.Pause(t.Context(), "sync", time.Minute, ""))
+			time.Sleep(2 * time.Minute)
+		}
+
+		run(succeed)
+		run(fail)
+		pause()
+		assert.Equal(t, []string{"succeeded", "failed", "paused"}, marks())
+
+		for range jobs.Kept {
+			run(succeed)
+		}
+		pause()
+		assert.Equal(t, append(slices.Repeat([]string{"succeeded"}, jobs.Kept-1), "paused"), marks())
 	})
 }
 
