@@ -24,34 +24,151 @@ func TestCommandsForJobs(t *testing.T) {
 	pace.SkipUnlessExhaustive(t) // it links all drivers
 	bin := t.TempDir()
 	output(t, root, "go", "build", "-ldflags=-s", "-o", bin, "./cmd/leasehold")
+	server := pgtest.Start(t)
 
-	t.Run("a job is repeated by hand at once", func(t *testing.T) { repeatByHand(t, newMachine(t, bin)) })
-	t.Run("a pod's retry fails after a crash", func(t *testing.T) { retryCrashedPod(t, newMachine(t, bin)) })
+	for name, test := range map[string]func(*testing.T, machine){
+		"the zone must be replaced":         replaceZone,
+		"a tick that is taken is repeated":  repeatTakenTick,
+		"a tick that is free is repeated":   repeatFreeTick,
+		"a run by hand leaves a tick free":  leaveTickFree,
+		"a future tick is skipped":          skipFutureTick,
+		"a job is added without a run":      addJob,
+		"a schedule is changed":             changeSchedule,
+		"a pod's retry fails after a crash": retryCrashedPod,
+	} {
+		t.Run(name, func(t *testing.T) { test(t, newMachine(t, bin, server)) })
+	}
 }
 
-func repeatByHand(t *testing.T, m machine) {
+// jobCommands are the commands of docs/jobs.md.
+type jobCommands struct {
+	setup, cronLine, retryLine, alert string
+	repeatLast, repeatOlder           string
+	skip, change, pause, resume       string
+}
+
+func readJobCommands(t *testing.T) jobCommands {
 	page := read(t, "docs/jobs.md")
-	setup := excerpt(t, page, "(?s)```sh\n(export .*?)```")
-	tick := excerpt(t, page, `(?m)^0 3 \* \* \* +(.*)`)
-	byHand := excerpt(t, page, "(?s)## Repeat a job by hand.*?```sh\n(.*?)```")
-	pause := excerpt(t, page, "(?s)## Pause a job.*?```sh\n(.*?)```")
-
-	m.run(t, setup)
-	assert.Equal(t, "ran\n", m.run(t, tick))
-	assert.Empty(t, m.run(t, tick), "a late machine")
-
-	assert.Contains(t, m.run(t, setup+byHand), "\nran\n")
-
-	m.run(t, setup+excerpt(t, page, `\$ (leasehold check report .*)`))
-	m.run(t, setup+pause)
-	assert.Empty(t, m.run(t, tick), "neither a run by hand nor a pause reopens the tick")
+	block := func(after string) string { return excerpt(t, page, "(?s)"+after+".*?```sh\n(.*?)```") }
+	pause, resume, _ := strings.Cut(block("## Pause a job"), "\n")
+	return jobCommands{
+		setup:       block("# Scheduled jobs"),
+		cronLine:    excerpt(t, page, `(?m)^0 3 \* \* \* +(.*)`),
+		retryLine:   excerpt(t, page, `(?m)^\*/15 3-6 \* \* \* +(.*)`),
+		alert:       excerpt(t, page, `\$ (leasehold check report .*)`),
+		repeatLast:  block("### Repeat a job by hand"),
+		repeatOlder: block("an older one"),
+		skip:        block("### Skip a tick"),
+		change:      block("### Change a schedule"),
+		pause:       pause,
+		resume:      resume,
+	}
 }
+
+func replaceZone(t *testing.T, m machine) {
+	for _, line := range []string{m.cronLine, m.retryLine, m.alert, m.repeatLast, m.skip, m.change} {
+		schedule := excerpt(t, line, `'(CRON_TZ=.*?)'`)
+		pasted := strings.Replace(line, schedule, "CRON_TZ=YOUR_ZONE @daily", 1) // the machine does not replace this
+		require.Contains(t, schedule, "YOUR_ZONE")
+		m.expect(t, 64, pasted)
+	}
+}
+
+func repeatTakenTick(t *testing.T, m machine) {
+	m.expect(t, 1, failing(m.cronLine))
+	assert.Empty(t, m.run(t, m.cronLine), "a late machine")
+	assert.Contains(t, m.expect(t, 1, m.alert), "has not succeeded for the tick of "+m.tick.Format(time.RFC3339))
+
+	older := m.tick.AddDate(0, 0, -3)
+	assert.Equal(t, ranFor(older), m.repeat(t, older))
+	m.expect(t, 1, m.alert)
+
+	for range 2 {
+		assert.Empty(t, m.expect(t, 75, m.repeatLast))
+		assert.Equal(t, ranFor(m.tick), m.repeat(t, m.tick))
+		m.run(t, m.alert)
+	}
+
+	m.run(t, m.pause)
+	m.run(t, m.resume)
+	assert.Empty(t, m.run(t, m.cronLine), "neither a run by hand nor a pause reopens the tick")
+}
+
+func repeatFreeTick(t *testing.T, m machine) {
+	m.expect(t, 1, failing(m.retryLine))
+	m.expect(t, 1, m.alert)
+
+	assert.Equal(t, ranFor(m.tick), m.run(t, m.repeatLast))
+	m.run(t, m.alert)
+	assert.Empty(t, m.expect(t, 75, m.repeatLast))
+	assert.Empty(t, m.run(t, m.retryLine))
+}
+
+func leaveTickFree(t *testing.T, m machine) {
+	m.repeat(t, m.tick)
+	m.expect(t, 1, m.alert) // the job has no history yet
+
+	m.expect(t, 1, failing(m.retryLine))
+	m.repeat(t, m.tick)
+	m.run(t, m.alert)
+	assert.Equal(t, ranFor(m.tick), m.run(t, m.retryLine))
+}
+
+func skipFutureTick(t *testing.T, m machine) {
+	m.withTick(m.tick.Add(-time.Hour)).run(t, m.cronLine)
+	m.run(t, m.pause)
+	assert.Empty(t, m.run(t, m.cronLine))
+	assert.Empty(t, m.run(t, m.retryLine))
+	m.expect(t, 75, m.skip)
+
+	m.run(t, m.resume)
+	m.expect(t, 1, m.alert)
+	assert.Equal(t, ranFor(m.tick), m.run(t, m.retryLine), "the tick is still free")
+}
+
+func addJob(t *testing.T, m machine) {
+	m.run(t, m.skip)
+	m.expect(t, 75, m.skip)
+	assert.Empty(t, m.run(t, m.cronLine))
+	assert.Empty(t, m.run(t, m.retryLine))
+	m.run(t, m.alert)
+
+	next := m.tick.Add(time.Hour)
+	assert.Equal(t, ranFor(next), m.withTick(next).run(t, m.cronLine))
+}
+
+func changeSchedule(t *testing.T, m machine) {
+	edited := strings.NewReplacer("0 3 * * *", "0 5 * * *")
+	assert.Equal(t, ranFor(m.tick), m.run(t, m.cronLine))
+
+	m.run(t, m.change)
+	m.expect(t, 75, m.change)
+	for _, line := range []string{m.cronLine, m.retryLine} {
+		assert.Empty(t, m.run(t, line), "a machine with the old schedule")
+		assert.Empty(t, m.run(t, edited.Replace(line)), "a machine with the new schedule")
+	}
+	m.run(t, m.alert)
+	m.run(t, edited.Replace(m.alert))
+
+	next := m.tick.Add(time.Hour)
+	assert.Equal(t, ranFor(next.Add(2*time.Hour)), m.withTick(next).run(t, edited.Replace(m.cronLine)))
+}
+
+// repeat runs the job by hand for a tick, and returns its output.
+func (m machine) repeat(t *testing.T, tick time.Time) string {
+	printed := excerpt(t, m.repeatOlder, `TICK=(\S+)`)
+	return m.run(t, strings.Replace(m.repeatOlder, printed, tick.Format(time.RFC3339), 1))
+}
+
+// failing returns a line whose job fails.
+func failing(line string) string { return strings.Replace(line, "/usr/local/bin/report", "false", 1) }
+
+// ranFor returns what the job prints.
+func ranFor(tick time.Time) string { return "ran for " + tick.Format(time.RFC3339) + "\n" }
 
 func retryCrashedPod(t *testing.T, m machine) {
 	words := excerpt(t, read(t, "examples/schedulers.md"), `command: \[(.*) /report\]`)
-	const setup = "export LEASEHOLD_STORE=postgres://app@db.example.com/app\n"
-	pod := setup + "exec " + strings.ReplaceAll(words, ",", "")
-	m.run(t, setup+"leasehold schema --apply")
+	pod := "exec " + strings.ReplaceAll(words, ",", "")
 
 	first := m.command(t, pod+" sh -c 'echo began; exec sleep 600'")
 	out, err := first.StdoutPipe()
@@ -62,43 +179,71 @@ func retryCrashedPod(t *testing.T, m machine) {
 	require.NoError(t, first.Process.Kill())
 	require.Error(t, first.Wait())
 
-	retry := m.command(t, pod+" true")
-	require.Error(t, retry.Run())
-	assert.Equal(t, 75, retry.ProcessState.ExitCode())
+	m.expect(t, 75, pod+" true")
 }
 
-// machine runs printed commands with a database of its own, and with a job that prints "ran".
+// machine runs printed commands with an empty lock table, and with a job that prints its tick.
 type machine struct {
-	env   []string
-	local *strings.Replacer
+	jobCommands
+	env      []string
+	dsn      string
+	password string    // the path of the file
+	tick     time.Time // stands for 03:00, so that no test has to wait for a tick, or meets one
 }
 
-func newMachine(t *testing.T, bin string) machine {
+func newMachine(t *testing.T, bin string, server *pgtest.Server) machine {
 	home := t.TempDir()
-	return machine{
-		env: []string{"HOME=" + home, "PATH=" + bin + ":" + os.Getenv("PATH")},
-		local: strings.NewReplacer(
-			"postgres://app@db.example.com/app", pgtest.Start(t).DSN(),
-			"/etc/leasehold/password", write(t, home, "password", "secret"),
-			"/usr/local/bin/report", "echo ran",
-			"/usr/local/bin/leasehold", "leasehold",
-			"UTC 0 3 ", time.Now().UTC().Add(-time.Hour).Format("UTC 4 15 "), // so that the test does not meet a tick
-		),
+	m := machine{
+		jobCommands: readJobCommands(t),
+		env:         []string{"HOME=" + home, "PATH=" + bin + ":" + os.Getenv("PATH")},
+		dsn:         server.DSN(),
+		password:    write(t, home, "password", "secret"),
+		tick:        time.Now().UTC().Add(-6 * time.Hour).Truncate(time.Minute),
 	}
+
+	_, err := server.Ask(t.Context(), "DROP SCHEMA IF EXISTS leasehold CASCADE")
+	require.NoError(t, err)
+
+	exported := m.run(t, m.setup+"env")
+	m.env = append(m.env, regexp.MustCompile(`(?m)^LEASEHOLD_.*`).FindAllString(exported, -1)...)
+	return m
+}
+
+// withTick returns the machine as it is on another day, whose 03:00 is at the given time.
+func (m machine) withTick(tick time.Time) machine {
+	m.tick = tick
+	return m
 }
 
 func (m machine) command(t *testing.T, script string) *exec.Cmd {
-	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-ec", m.local.Replace(script))
+	local := strings.NewReplacer(
+		"postgres://app@db.example.com/app", m.dsn,
+		"/etc/leasehold/password", m.password,
+		"/usr/local/bin/report", `sh -c 'echo "ran for $LEASEHOLD_TICK"'`,
+		"/usr/local/bin/leasehold", "leasehold",
+		"UTC 0 3 ", m.tick.Format("UTC 4 15 "),
+		"YOUR_ZONE 0 3 ", m.tick.Format("UTC 4 15 "),
+		"YOUR_ZONE 0 5 ", m.tick.Add(2*time.Hour).Format("UTC 4 15 "),
+	)
+	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-ec", local.Replace(script))
 	cmd.Env = m.env
 	cmd.Stderr = t.Output()
 	return cmd
 }
 
-// run returns the standard output of a script, which must succeed.
-func (m machine) run(t *testing.T, script string) string {
-	out, err := m.command(t, script).Output()
-	require.NoError(t, err, script)
+// expect returns the standard output of a script, which must exit with the code.
+func (m machine) expect(t *testing.T, code int, script string) string {
+	t.Helper()
+	cmd := m.command(t, script)
+	out, err := cmd.Output()
+	require.Equal(t, code, cmd.ProcessState.ExitCode(), "%s: %v: %s", script, err, out)
 	return string(out)
+}
+
+// run is like expect, for a script that must succeed.
+func (m machine) run(t *testing.T, script string) string {
+	t.Helper()
+	return m.expect(t, 0, script)
 }
 
 // excerpt returns the first group of the pattern's first match.

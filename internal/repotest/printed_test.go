@@ -3,12 +3,14 @@ package repotest
 import (
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
+	"github.com/aaravsoft/leasehold/internal/testkit/pgtest"
 )
 
 // TestPrintedSamples runs the tests in testdata/printed on the text that the manual prints. They share one program
@@ -17,7 +19,7 @@ func TestPrintedSamples(t *testing.T) {
 	t.Parallel()
 	pace.SkipUnlessExhaustive(t) // it needs a compiler
 	printed := strings.NewReplacer(
-		"WORKER", partitionWorker(t),
+		"WORKER", samplesBelow(t, "docs/recipes.md", "Partitions")[0],
 		"README", settleIn(t, read(t, "README.md")),
 		"TUTORIAL", settleIn(t, read(t, tutorialPage)),
 		"GODOC", settleIn(t, uncommented(t, "mutex/client_default.go")),
@@ -34,8 +36,11 @@ func TestPrintedSamples(t *testing.T) {
 func TestPrintedIntegrations(t *testing.T) {
 	t.Parallel()
 	pace.SkipUnlessExhaustive(t) // it needs a compiler
+	schedulers := samples(t, "examples/schedulers.md")
 	printed := strings.NewReplacer(
-		"SCHEDULERS", samples(t, "examples/schedulers.md")[0],
+		"TASK", schedulers[0],
+		"ROBFIG", schedulers[1],
+		"GOCRON", schedulers[2],
 		"WITHDRAW", samples(t, "examples/integrations/README.md")[0],
 	).Replace(printedIntegrations)
 
@@ -44,16 +49,21 @@ func TestPrintedIntegrations(t *testing.T) {
 	require.Contains(t, out, "--- PASS: TestEcho")
 }
 
-// TestPrintedBilling is like TestPrintedSamples, for the sample that needs a database.
-func TestPrintedBilling(t *testing.T) {
+// TestPrintedTransactions is like TestPrintedSamples, for the samples that need a database.
+func TestPrintedTransactions(t *testing.T) {
 	t.Parallel()
-	pace.Long(t) // it links SQLite
-	_, section, _ := strings.Cut(read(t, "docs/jobs.md"), "\n## Bill each tenant")
-	found := goBlock.FindStringSubmatch(section)
-	require.NotNil(t, found, "the sample for billing has moved")
+	pace.SkipUnlessExhaustive(t) // it links two drivers
+	nested := samplesBelow(t, "docs/transactions.md", "Methods that call each other")
+	printed := strings.NewReplacer(
+		"DSN", strconv.Quote(pgtest.Start(t).DSN()),
+		"BILLING", samplesBelow(t, "docs/jobs.md", "Bill each tenant")[0],
+		"INTX", nested[0],
+		"SEPARATELY", nested[1],
+	).Replace(printedTransactions)
 
-	out := testPrinted(t, ".", strings.Replace(printedBilling, "BILLING", found[1], 1), "billing_test.go")
+	out := testPrinted(t, ".", printed, "billing_test.go", "postgres_test.go")
 	require.Contains(t, out, "--- PASS: TestBilling")
+	require.Contains(t, out, "--- PASS: TestAuditRow")
 }
 
 // testPrinted runs files of testdata/printed on the declarations, with the dependencies of the module in moduleDir.
@@ -85,18 +95,33 @@ var middlewares = map[string]func(*mutex.Client) func(http.Handler) http.Handler
 `
 
 const printedIntegrations = `
-func schedulers(ctx context.Context, locks *mutex.Client, report func(context.Context) error) (*cron.Cron, gocron.Scheduler, error) {
-	SCHEDULERS
-	return c, s, err
+var schedulers = map[string]func(context.Context, *mutex.Client, func(context.Context) error) error{
+	"robfig": func(ctx context.Context, locks *mutex.Client, report func(context.Context) error) error {
+		TASK
+		ROBFIG
+	},
+	"gocron": func(ctx context.Context, locks *mutex.Client, report func(context.Context) error) error {
+		TASK
+		GOCRON
+	},
 }
 
 WITHDRAW
 `
 
-const printedBilling = `
+const printedTransactions = `
+const dsn = DSN
+
 func billing(ctx context.Context, locks *mutex.Client, hourly mutex.Schedule) (bool, error) {
 	BILLING
 	return ran, err
+}
+
+INTX
+
+func separately(ctx context.Context, locks *mutex.Client, audit func(context.Context) error) error {
+	SEPARATELY
+	return err
 }
 `
 
@@ -112,12 +137,12 @@ func withImports(t *testing.T, declarations string) string {
 	return strings.Join(append(lines, declarations), "\n")
 }
 
-// partitionWorker returns the statements of the recipe for partitions.
-func partitionWorker(t *testing.T) string {
-	_, section, _ := strings.Cut(read(t, "docs/recipes.md"), "\n## Partitions")
-	found := goBlock.FindStringSubmatch(section)
-	require.NotNil(t, found, "the recipe for partitions has moved")
-	return found[1]
+// samplesBelow returns the Go code blocks that follow a heading of a page.
+func samplesBelow(t *testing.T, page, heading string) []string {
+	_, rest, _ := strings.Cut(read(t, page), "\n## "+heading)
+	blocks := goBlocks(rest)
+	require.NotEmpty(t, blocks, "%s has no sample below %q", page, heading)
+	return blocks
 }
 
 // uncommented returns a Go file in which the code blocks of comments begin at the left margin.

@@ -6,13 +6,15 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	_ "modernc.org/sqlite"
 
 	"github.com/aaravsoft/leasehold/mutex"
-	"github.com/aaravsoft/leasehold/store/sqlite"
+	"github.com/aaravsoft/leasehold/mutex/mutextest"
 )
 
 // The sample uses these variables.
@@ -22,18 +24,11 @@ var (
 	insertInvoice func(ctx context.Context, tx *sql.Tx, tenant, month string) error
 )
 
-// dueAt is a schedule whose latest tick is at the given time. It lets a test go through several ticks without waiting.
-type dueAt time.Time
+// every is a schedule with a tick at each multiple of the duration.
+type every time.Duration
 
-func (d dueAt) Next(t time.Time) time.Time {
-	tick := time.Time(d)
-	for !tick.After(t) {
-		tick = tick.AddDate(1, 0, 0)
-	}
-	for tick.AddDate(-1, 0, 0).After(t) {
-		tick = tick.AddDate(-1, 0, 0)
-	}
-	return tick
+func (e every) Next(t time.Time) time.Time {
+	return t.Truncate(time.Duration(e)).Add(time.Duration(e))
 }
 
 func insert(ctx context.Context, tx *sql.Tx, tenant, month string) error {
@@ -41,65 +36,157 @@ func insert(ctx context.Context, tx *sql.Tx, tenant, month string) error {
 	return err
 }
 
-func TestBillingChargesEachTenantOnce(t *testing.T) {
-	now := time.Now().UTC()
-	firstTick := time.Date(now.Year(), now.Month(), 1, 0, 0, 0, 0, time.UTC)
-	month := firstTick.Format("2006-01")
+// afterInvoiceOfSouth lets fault decide how the transaction of the second tenant ends.
+func afterInvoiceOfSouth(fault func(context.Context) error) {
+	insertInvoice = func(ctx context.Context, tx *sql.Tx, tenant, month string) error {
+		if err := insert(ctx, tx, tenant, month); err != nil || tenant != "south" {
+			return err
+		}
+		return fault(ctx)
+	}
+}
 
+// subscribe creates the tables. All tenants begin in January 2000, as the fake clock does.
+func subscribe(t *testing.T) {
+	_, err := db.Exec(`
+		CREATE TABLE invoices (tenant TEXT, month TEXT);
+		CREATE TABLE subscriptions (tenant TEXT PRIMARY KEY, unbilled TEXT);
+		INSERT INTO subscriptions VALUES ('north', '2000-01'), ('south', '2000-01'), ('west', '2000-01')`)
+	require.NoError(t, err)
+	insertInvoice = insert
+}
+
+// billed returns the months of a tenant's invoices.
+func billed(t *testing.T, tenant string) (months string) {
+	const query = "SELECT coalesce(string_agg(month, ' ' ORDER BY month), '') FROM invoices WHERE tenant = $1"
+	require.NoError(t, db.QueryRow(query, tenant).Scan(&months))
+	return months
+}
+
+func assertAllBilled(t *testing.T, months string) {
+	t.Helper()
+	for _, tenant := range tenants {
+		assert.Equal(t, months, billed(t, tenant), tenant)
+	}
+}
+
+// inFakeTime runs a test with the tables in SQLite and the locks in memory.
+func inFakeTime(t *testing.T, test func(*testing.T, *mutextest.Kit)) {
+	synctest.Test(t, func(t *testing.T) {
+		var err error
+		db, err = sql.Open("sqlite", filepath.Join(t.TempDir(), "app.db")+"?_pragma=synchronous(0)&_pragma=busy_timeout(60000)")
+		require.NoError(t, err)
+		defer db.Close()
+		subscribe(t)
+		test(t, mutextest.New(t, mutex.Config{}))
+	})
+}
+
+// billForHours starts the job twice in each of the next hours.
+func billForHours(t *testing.T, locks *mutex.Client, hours int) {
+	for range hours {
+		time.Sleep(time.Hour)
+		for _, first := range []bool{true, false} {
+			ran, err := billing(t.Context(), locks, every(time.Hour))
+			require.NoError(t, err)
+			require.Equal(t, first, ran)
+		}
+	}
+}
+
+func sleepUntil(month time.Month, day, hour int) {
+	time.Sleep(time.Until(time.Date(2000, month, day, hour, 0, 0, 0, time.UTC)))
+}
+
+func TestBillingCatchesUpAfterAFault(t *testing.T) {
 	for name, test := range map[string]struct {
-		fault  func() error // happens after the invoice of "south" has been inserted
-		billed string       // the tenants that have an invoice after the fault
+		fault   func(ctx context.Context, kit *mutextest.Kit, cancel func()) error
+		message string
+		west    string // the invoices of the next tenant after the fault
 	}{
-		"a tenant fails":  {func() error { return errors.New("declined") }, "north,west"},
-		"the run crashes": {func() error { panic("crash") }, "north"},
+		"a tenant fails": {
+			fault:   func(context.Context, *mutextest.Kit, func()) error { return errors.New("declined") },
+			message: "tenant south: .*declined",
+			west:    "2000-01",
+		},
+		"the context is canceled": {
+			fault:   func(_ context.Context, _ *mutextest.Kit, cancel func()) error { cancel(); return nil },
+			message: "tenant south: .*canceled",
+		},
+		"the lock is lost": {
+			fault:   func(_ context.Context, kit *mutextest.Kit, _ func()) error { kit.Lose("billing"); return nil },
+			message: "tenant south: .*lost",
+		},
+		"a tenant hangs": {
+			fault:   func(ctx context.Context, _ *mutextest.Kit, _ func()) error { <-ctx.Done(); return ctx.Err() },
+			message: "tenant south: ",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			locks := openBilling(t)
-			billed := func() (list string) {
-				const query = "SELECT group_concat(tenant ORDER BY tenant) FROM invoices WHERE month = $1"
-				require.NoError(t, db.QueryRow(query, month).Scan(&list))
-				return list
-			}
+			inFakeTime(t, func(t *testing.T, kit *mutextest.Kit) {
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				afterInvoiceOfSouth(func(ctx context.Context) error { return test.fault(ctx, kit, cancel) })
 
-			insertInvoice = func(ctx context.Context, tx *sql.Tx, tenant, month string) error {
-				require.NoError(t, insert(ctx, tx, tenant, month))
-				if tenant == "south" {
-					return test.fault()
-				}
-				return nil
-			}
-			func() {
-				defer func() { _ = recover() }()
-				_, err := billing(t.Context(), locks, dueAt(firstTick))
-				assert.ErrorContains(t, err, "declined")
-			}()
-			assert.Equal(t, test.billed, billed())
+				began := time.Now()
+				_, err := billing(ctx, kit.Client, every(time.Hour))
+				require.Error(t, err)
+				assert.Regexp(t, test.message, err.Error())
+				assert.NotContains(t, err.Error(), "west", "the run has gone on after it was canceled")
+				assert.Less(t, time.Since(began), time.Hour, "the run blocks the next tick")
+				assert.Empty(t, billed(t, "south"))
+				assert.Equal(t, test.west, billed(t, "west"))
 
-			insertInvoice = insert
-			for _, later := range []time.Duration{time.Millisecond, 2 * time.Millisecond} {
-				ran, err := billing(t.Context(), locks, dueAt(firstTick.Add(later)))
-				require.NoError(t, err)
-				assert.True(t, ran)
-				assert.Equal(t, "north,south,west", billed())
-			}
+				insertInvoice = insert
+				sleepUntil(time.March, 31, 0)
+				billForHours(t, kit.Client, 5)
+				assertAllBilled(t, "2000-01 2000-02 2000-03")
+			})
 		})
 	}
 }
 
-// openBilling opens a database in which "north" has an invoice of an earlier month.
-func openBilling(t *testing.T) *mutex.Client {
-	path := filepath.Join(t.TempDir(), "app.db")
-	st, err := sqlite.Open(path)
-	require.NoError(t, err)
-	t.Cleanup(func() { assert.NoError(t, st.Close()) })
-	locks, err := mutex.New(st, mutex.Config{})
-	require.NoError(t, err)
-	t.Cleanup(func() { assert.NoError(t, locks.Close(context.Background())) })
+func TestBillingCatchesUpAfterAPanic(t *testing.T) {
+	inFakeTime(t, func(t *testing.T, kit *mutextest.Kit) {
+		afterInvoiceOfSouth(func(context.Context) error { panic("crash") })
+		assert.Panics(t, func() { _, _ = billing(t.Context(), kit.Client, every(time.Hour)) })
+		assert.Empty(t, billed(t, "south"))
 
-	db, err = sql.Open("sqlite", path+"?_txlock=immediate&_pragma=busy_timeout(5000)")
-	require.NoError(t, err)
-	t.Cleanup(func() { assert.NoError(t, db.Close()) })
-	_, err = db.Exec("CREATE TABLE invoices (tenant TEXT, month TEXT); INSERT INTO invoices VALUES ('north', '2020-01')")
-	require.NoError(t, err)
-	return locks
+		insertInvoice = insert
+		billForHours(t, kit.Client, 2)
+		assertAllBilled(t, "2000-01")
+	})
+}
+
+func TestBillingBeginsEachMonthInUTC(t *testing.T) {
+	defer func(local *time.Location) { time.Local = local }(time.Local)
+
+	for _, hours := range []int{-11, 0, 13} {
+		time.Local = time.FixedZone("local", hours*3600)
+		inFakeTime(t, func(t *testing.T, kit *mutextest.Kit) {
+			sleepUntil(time.January, 31, 21)
+			billForHours(t, kit.Client, 2)
+			assertAllBilled(t, "2000-01")
+
+			billForHours(t, kit.Client, 1)
+			assertAllBilled(t, "2000-01 2000-02")
+		})
+	}
+}
+
+func TestBillingInventsNoMonth(t *testing.T) {
+	inFakeTime(t, func(t *testing.T, kit *mutextest.Kit) {
+		_, err := db.Exec(`
+			UPDATE subscriptions SET unbilled = '' WHERE tenant = 'north';
+			DELETE FROM subscriptions WHERE tenant = 'south';
+			UPDATE subscriptions SET unbilled = '2000-03' WHERE tenant = 'west'`)
+		require.NoError(t, err)
+
+		sleepUntil(time.March, 15, 0)
+		_, err = billing(t.Context(), kit.Client, every(time.Hour))
+		assert.ErrorContains(t, err, "tenant north: ")
+		assert.ErrorContains(t, err, "tenant south: ")
+		assert.Empty(t, billed(t, "north")+billed(t, "south"))
+		assert.Equal(t, "2000-03", billed(t, "west"), "a new tenant owes nothing for earlier months")
+	})
 }

@@ -2,115 +2,210 @@ package printed
 
 import (
 	"context"
+	"errors"
 	"log"
+	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 	_ "time/tzdata"
 
-	"github.com/go-co-op/gocron/v2"
-	"github.com/robfig/cron/v3"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/mutex"
-	"github.com/aaravsoft/leasehold/mutex/mutextest"
+	"github.com/aaravsoft/leasehold/store/memory"
 )
 
 const day = 24 * time.Hour
 
-// dailyJob is the job that all instances schedule.
-type dailyJob struct {
-	locks *mutex.Client
-	runs  atomic.Int32
+// fleet is a service whose instances all run one of the samples.
+type fleet struct {
+	sample func(context.Context, *mutex.Client, func(context.Context) error) error
+	store  *memory.Store
+	takes  time.Duration // how long a run takes
+
+	mu       sync.Mutex
+	failures int      // how many runs are still to fail
+	runs     []string // for each run, the day of its tick, when it began, and how it ended
+	logged   strings.Builder
 }
 
-func newDailyJob(t *testing.T) *dailyJob {
-	return &dailyJob{locks: mutextest.New(t, mutex.Config{}).Client}
+// withEachScheduler runs a test for both libraries. It begins at 02:50 on January 2, a day after a tick that has run.
+func withEachScheduler(t *testing.T, test func(*testing.T, *fleet)) {
+	for name, sample := range schedulers {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := &fleet{sample: sample, store: memory.New()}
+				defer log.SetOutput(log.Writer())
+				log.SetOutput(f)
+
+				time.Sleep(2*time.Hour + 50*time.Minute)
+				stop := f.start(t)
+				time.Sleep(day)
+				require.NoError(t, stop())
+				require.Equal(t, []string{"Jan 1 at 03:00: done"}, f.takeRuns())
+
+				test(t, f)
+			})
+		})
+	}
 }
 
-// instance returns the schedulers of a new instance, which have not been started.
-func (j *dailyJob) instance(t *testing.T) (*cron.Cron, gocron.Scheduler) {
-	c, s, err := schedulers(t.Context(), j.locks, func(context.Context) error {
-		j.runs.Add(1)
-		return nil
-	})
+// start starts an instance. stop sends it SIGTERM, and waits until it would exit.
+func (f *fleet) start(t *testing.T) (stop func() error) {
+	locks, err := mutex.New(f.store, mutex.Config{})
 	require.NoError(t, err)
-	t.Cleanup(func() {
-		<-c.Stop().Done()
-		assert.NoError(t, s.Shutdown())
+	ctx, terminate := context.WithCancel(context.Background())
+	exited := make(chan error)
+	go func() { exited <- f.sample(ctx, locks, f.report) }()
+	synctest.Wait()
+
+	stop = sync.OnceValue(func() error {
+		terminate()
+		terminated := time.Now()
+		err := <-exited
+		assert.Less(t, time.Since(terminated), 30*time.Second, "Kubernetes would have killed the process")
+
+		_, closed := locks.TryLock(context.Background(), "other")
+		assert.ErrorIs(t, closed, mutex.ErrClosed)
+		synctest.Wait()
+		return err
 	})
-	return c, s
+	t.Cleanup(func() { _ = stop() })
+	return stop
 }
 
-// fire calls the task of a new instance, as its timer would.
-func (j *dailyJob) fire(t *testing.T) {
-	c, _ := j.instance(t)
-	c.Entries()[0].Job.Run()
-}
-
-// sleepUntilTick advances the fake clock, which begins at midnight, to the first tick plus offset.
-func sleepUntilTick(offset time.Duration) { time.Sleep(3*time.Hour + offset) }
-
-func TestSchedulersDoNotRepeatATickAfterAFreeze(t *testing.T) {
-	for _, late := range []time.Duration{time.Second, 5 * time.Hour, day - time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
-			var output strings.Builder
-			defer log.SetOutput(log.Writer())
-			log.SetOutput(&output)
-			job := newDailyJob(t)
-
-			sleepUntilTick(0)
-			job.fire(t)
-			time.Sleep(late)
-			job.fire(t)
-			assert.EqualValues(t, 1, job.runs.Load(), late)
-			assert.Empty(t, output.String(), late)
-
-			time.Sleep(day - late)
-			job.fire(t)
-			assert.EqualValues(t, 2, job.runs.Load(), "the next tick after %v", late)
-		})
+// report is the job.
+func (f *fleet) report(ctx context.Context) (err error) {
+	tick, _ := mutex.TickFromContext(ctx)
+	run := tick.UTC().Format("Jan 2") + time.Now().UTC().Format(" at 15:04: ")
+	select {
+	case <-time.After(f.takes):
+	case <-ctx.Done():
 	}
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch {
+	case ctx.Err() != nil:
+		f.runs = append(f.runs, run+"canceled")
+		return ctx.Err()
+	case f.failures > 0:
+		f.failures--
+		f.runs = append(f.runs, run+"failed")
+		return errors.New("the disk is full")
+	}
+	f.runs = append(f.runs, run+"done")
+	return nil
 }
 
-func TestSchedulersRunATickThatNobodyHasRun(t *testing.T) {
-	for _, offset := range []time.Duration{-30 * time.Second, 0, 20 * time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
-			job := newDailyJob(t)
-			sleepUntilTick(offset)
-			job.fire(t)
-			assert.EqualValues(t, 1, job.runs.Load(), offset)
-		})
-	}
+// takeRuns returns the runs that have ended since the last call.
+func (f *fleet) takeRuns() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	defer func() { f.runs = nil }()
+	return slices.Clone(f.runs)
+}
+
+// Write receives the log.
+func (f *fleet) Write(line []byte) (int, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.logged.Write(line)
+}
+
+func (f *fleet) log() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.logged.String()
+}
+
+func TestSchedulersRunEachTickOnce(t *testing.T) {
+	withEachScheduler(t, func(t *testing.T, f *fleet) {
+		f.takes = 40 * time.Minute
+		for range 3 {
+			f.start(t)
+		}
+		time.Sleep(2 * day)
+		assert.Equal(t, []string{"Jan 2 at 03:00: done", "Jan 3 at 03:00: done"}, f.takeRuns())
+		assert.Empty(t, f.log())
+	})
+}
+
+func TestSchedulersLetARunFinishDuringADeploy(t *testing.T) {
+	withEachScheduler(t, func(t *testing.T, f *fleet) {
+		f.takes = time.Minute + 19*time.Second
+		stop := f.start(t)
+		time.Sleep(11 * time.Minute)
+
+		f.start(t)
+		require.NoError(t, stop())
+		assert.Equal(t, []string{"Jan 2 at 03:00: done"}, f.takeRuns())
+
+		time.Sleep(20 * time.Hour)
+		assert.Empty(t, f.takeRuns())
+		assert.Empty(t, f.log())
+	})
+}
+
+func TestSchedulersRetryARunThatADeployHasCanceled(t *testing.T) {
+	withEachScheduler(t, func(t *testing.T, f *fleet) {
+		f.takes = time.Hour
+		stop := f.start(t)
+		time.Sleep(11 * time.Minute)
+
+		for _, canceled := range []string{"Jan 2 at 03:00: canceled", "Jan 2 at 03:30: canceled"} {
+			stopNext := f.start(t)
+			time.Sleep(15 * time.Minute) // the new instance skips the tick once
+			_ = stop()                   // gocron reports its timeout
+			assert.Equal(t, []string{canceled}, f.takeRuns())
+
+			stop = stopNext
+			time.Sleep(15 * time.Minute)
+		}
+
+		time.Sleep(20 * time.Hour)
+		assert.Equal(t, []string{"Jan 2 at 04:00: done"}, f.takeRuns())
+		assert.Equal(t, 2, strings.Count(f.log(), "canceled"), f.log())
+	})
+}
+
+func TestSchedulersRetryAFailedRun(t *testing.T) {
+	withEachScheduler(t, func(t *testing.T, f *fleet) {
+		f.failures = 1
+		f.start(t)
+		time.Sleep(20 * time.Hour)
+		assert.Equal(t, []string{"Jan 2 at 03:00: failed", "Jan 2 at 03:15: done"}, f.takeRuns())
+		assert.Contains(t, f.log(), "the disk is full")
+	})
+}
+
+func TestSchedulersCatchUpAfterAllInstancesWereDown(t *testing.T) {
+	withEachScheduler(t, func(t *testing.T, f *fleet) {
+		time.Sleep(20 * time.Hour)
+		f.start(t)
+		time.Sleep(time.Hour)
+		assert.Equal(t, []string{"Jan 2 at 23:00: done"}, f.takeRuns())
+	})
 }
 
 func TestSchedulersIgnoreTheLocalTimeZone(t *testing.T) {
 	defer func(local *time.Location) { time.Local = local }(time.Local)
 
-	// In Athens, 28 March 2027 has no 03:00.
-	noon := time.Date(2027, time.March, 26, 12, 0, 0, 0, time.UTC)
-	for name, start := range map[string]func(*cron.Cron, gocron.Scheduler){
-		"cron":   func(c *cron.Cron, _ gocron.Scheduler) { c.Start() },
-		"gocron": func(_ *cron.Cron, s gocron.Scheduler) { s.Start() },
-	} {
-		for _, zones := range [][]string{{"Europe/Athens"}, {"America/New_York", "Asia/Singapore"}} {
-			synctest.Test(t, func(t *testing.T) {
-				time.Sleep(time.Until(noon))
-				job := newDailyJob(t)
-				for _, zone := range zones {
-					local, err := time.LoadLocation(zone)
-					require.NoError(t, err)
-					time.Local = local
-					start(job.instance(t))
-					synctest.Wait()
-				}
+	for _, zone := range []string{"Europe/Athens", "Asia/Kathmandu"} {
+		local, err := time.LoadLocation(zone)
+		require.NoError(t, err)
+		time.Local = local
 
-				time.Sleep(4 * day)
-				assert.EqualValues(t, 4, job.runs.Load(), "%s in %v", name, zones)
-			})
-		}
+		withEachScheduler(t, func(t *testing.T, f *fleet) {
+			// In Athens, 28 March 2027 has no 03:00.
+			time.Sleep(time.Until(time.Date(2027, time.March, 27, 2, 50, 0, 0, time.UTC)))
+			f.start(t)
+			time.Sleep(3 * day)
+			assert.Equal(t, []string{"Mar 27 at 03:00: done", "Mar 28 at 03:00: done", "Mar 29 at 03:00: done"}, f.takeRuns())
+		})
 	}
 }
