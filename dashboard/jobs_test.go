@@ -112,7 +112,7 @@ func TestPausesOfSlotsAreOneMarkInTheHistory(t *testing.T) {
 			return outcomes
 		}
 		run := func(work func(context.Context) error) {
-			_ = locks.Counted("sync", 12).Do(t.Context(), work, mutex.WithHistory(time.Hour))
+			_ = locks.Counted("sync", 5).Do(t.Context(), work, mutex.WithHistory(time.Hour))
 			time.Sleep(time.Second)
 		}
 		pause := func() {
@@ -124,6 +124,10 @@ func TestPausesOfSlotsAreOneMarkInTheHistory(t *testing.T) {
 		run(fail)
 		pause()
 		assert.Equal(t, []string{"succeeded", "failed", "paused"}, marks())
+
+		run(succeed)
+		pause()
+		assert.Equal(t, []string{"succeeded", "failed", "paused", "succeeded", "paused"}, marks())
 
 		for range jobs.Kept {
 			run(succeed)
