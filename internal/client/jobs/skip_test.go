@@ -91,3 +91,29 @@ func TestExplainSkip(t *testing.T) {
 	_, refused := once.Explain(t.Context(), store.ErrUnavailable)
 	assert.False(t, refused)
 }
+
+func TestStartIsToldOnlyWhatIsKnownAboutThePreviousRun(t *testing.T) {
+	const ttl = 30 * time.Second
+	for _, c := range []struct {
+		recorded  Outcome
+		unrenewed time.Duration
+		want      string
+	}{
+		{Running, 0, "is still working"},
+		{Succeeded, 0, "still held the lock"},
+		{Failed, ttl, "still held the lock"},
+		{Unfinished, ttl - 1, "still held the lock"}, // it has released the lock, and is about to record its outcome
+		{Unfinished, ttl, "probably crashed"},
+		{"", 0, "it is unknown"},
+	} {
+		start := Start{Scheduled: true, TTL: ttl, RunOf: func(context.Context, store.Lease) (Run, bool) {
+			return Run{Outcome: c.recorded, TTL: ttl}, c.recorded != ""
+		}}
+		skip, _ := start.Explain(t.Context(), &store.HeldError{Lease: store.Lease{
+			Owner: "web1/aaaaaaaaaaaaaaaa", Acquired: noon.Add(-time.Hour), Renewed: noon.Add(-c.unrenewed),
+			Expires: noon.Add(ttl), Left: ttl,
+		}})
+		assert.False(t, skip.Routine())
+		assert.Contains(t, skip.Why(), c.want, "%+v", c)
+	}
+}

@@ -238,6 +238,16 @@ func TestTickIsSkippedInSilenceOnlyWithProof(t *testing.T) {
 		})
 	}
 
+	bubble(t, "a previous run that ends just after the refusal is still the reason", func(t *testing.T) {
+		r := newRig(t)
+		previous := mustLock(t, r.healthy(Config{}), "job", WithSchedule(everyHour))
+		r.sleepUntil(time.Hour)
+		r.afterGrant("job", func() { assert.NoError(t, previous.Unlock()) })
+		c := r.client(Config{})
+		reportedSkip(t, c, "the previous run still held the lock")
+		assert.True(t, startHourly(t, c))
+	})
+
 	bubble(t, "a resume does not reopen a tick", func(t *testing.T) {
 		c := newRig(t).healthy(Config{})
 		require.True(t, startHourly(t, c))
