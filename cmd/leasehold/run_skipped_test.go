@@ -25,6 +25,7 @@ func TestSkipIsSilentOnlyIfItIsRoutine(t *testing.T) {
 		return &job.SkipError{Skip: jobs.Skip{Reason: reason, Held: held}, Err: err}
 	}
 	tooLate := &job.SkipError{Skip: jobs.Skip{Reason: jobs.SkipTooLate}, Err: &jobs.TickOverError{Tick: tick}}
+	doneLongAgo := &job.SkipError{Skip: jobs.Skip{Reason: jobs.SkipTaken}, Err: &jobs.TickOverError{Tick: tick, Succeeded: true}}
 	recurring := job.Job{Name: "report", MinHold: time.Hour}
 	waiting := job.Job{Name: "report", MinHold: time.Hour, Wait: time.Minute}
 
@@ -42,6 +43,7 @@ func TestSkipIsSilentOnlyIfItIsRoutine(t *testing.T) {
 		"the tick's run has crashed": {recurring, skip(jobs.SkipCrashed, taken), `web1 has taken the tick of 2027-01-05T03:00:00Z; its run`, true},
 		"an earlier run still works": {recurring, skip(jobs.SkipOverdue, held), `web1.*; the previous run is still working`, true},
 		"other work has the name":    {recurring, skip(jobs.SkipOtherWork, held), `may not run on any instance`, true},
+		"an old tick has succeeded":  {waiting, doneLongAgo, `^$`, false},
 		"the tick is over":           {waiting, tooLate, `^leasehold: "report": the tick of 2027-01-05T03:00:00Z .*too long ago`, true},
 	} {
 		t.Run(name, func(t *testing.T) {

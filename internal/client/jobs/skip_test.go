@@ -69,6 +69,7 @@ func TestExplainSkip(t *testing.T) {
 		"no tick, but a run is working": {scheduled, row(owner, 0, 0), Running, SkipOverdue, true},
 		"no tick, but a run has ended":  {scheduled, row(done, 0, 0), "", SkipEarlierHold, false},
 		"no tick, and no run":           {scheduled, plain, "", SkipOtherWork, true},
+		"the tick has succeeded":        {scheduled, &TickOverError{Succeeded: true}, "", SkipTaken, false},
 		"the tick is over":              {scheduled, &TickOverError{}, "", SkipTooLate, false},
 	} {
 		t.Run(name, func(t *testing.T) {

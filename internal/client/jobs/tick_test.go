@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -89,6 +90,21 @@ func TestRowOutlastsEveryStartOfItsTick(t *testing.T) {
 		}
 		assert.NoError(t, store.ValidateHold(tick.Hold(noon.Add(-time.Hour))), "the clock was set back")
 	}
+}
+
+func TestHistoryLastsUntilAfterTheNextTick(t *testing.T) {
+	const day = 24 * time.Hour
+	for untilNext, want := range map[time.Duration]time.Duration{
+		-time.Minute:  35 * day,
+		91 * day:      126 * day,
+		366 * day:     400 * day,
+		math.MaxInt64: 400 * day,
+	} {
+		keep := Tick{Next: noon.Add(untilNext)}.Keep(noon)
+		assert.Equal(t, want, keep)
+		assert.True(t, CanKeep(keep))
+	}
+	assert.False(t, CanKeep(maxKeep+time.Millisecond))
 }
 
 func TestTickRowFitsAndNamesItsJob(t *testing.T) {
