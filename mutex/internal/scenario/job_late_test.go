@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	. "github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -85,22 +84,25 @@ func TestLateStartIsRoutineOnlyIfItsTickHasSucceeded(t *testing.T) {
 		assertReported(t, r.on(unreadable, Config{}))
 	})
 
+	const everyMinute = multiplesOf(time.Minute)
 	for name, c := range map[string]struct {
 		otherStart time.Duration
 		routine    bool
 	}{
-		"that tick":     {0, true},
-		"the next tick": {time.Hour, false},
+		"that tick":     {time.Second, true},
+		"the next tick": {time.Minute, false},
 	} {
 		bubble(t, "a start waits past its tick, while another one succeeds for "+name, func(t *testing.T) {
 			r := newRig(t)
-			r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Name: "job", Fail: downError(errDown)})
-			time.AfterFunc(c.otherStart+time.Minute, func() { assert.True(t, startHourly(t, r.healthy(Config{}))) })
-			r.faults.Add(faultstore.Fault{Ops: faultstore.Renew, Fail: downError(errDown)})
+			r.outage(errDown) // the history can still be read
+			other := r.healthy(Config{})
+			time.AfterFunc(c.otherStart, func() {
+				assert.NoError(t, other.Do(t.Context(), "job", works(0, nil), WithSchedule(everyMinute)))
+			})
 
-			ran, err := r.client(Config{}).OncePerTick(t.Context(), "job", everyHour, works(0, nil), WithWait(2*time.Hour))
+			ran, err := r.client(Config{}).OncePerTick(t.Context(), "job", everyMinute, works(0, nil), WithWait(time.Hour))
 			assert.False(t, ran)
-			assert.Greater(t, r.at(), 65*time.Minute)
+			assert.InDelta(t, 90, r.at().Seconds(), 5)
 			if c.routine {
 				assert.NoError(t, err)
 			} else {
