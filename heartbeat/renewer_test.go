@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -307,4 +308,26 @@ func TestClocks(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRenewalHasEveryFieldOfItsClaim(t *testing.T) {
+	claim := store.Claim{
+		Name: store.Records + "tick", Owner: "me/1", TTL: 3 * time.Second, Metadata: "a note",
+		Waits: true, Waited: time.Second, Line: "line", Predecessor: "me/0", Record: true,
+	}
+	for field, value := range reflect.ValueOf(claim).Fields() {
+		require.False(t, value.IsZero(), "set %s in this test", field.Name)
+	}
+
+	st := &fakeStore{}
+	bubble(t, st, func(w *world) {
+		lease := w.newTarget(claim.Name, claim.TTL)
+		lease.claim = claim
+		w.start(lease, time.Second, w.clk.Now())
+		time.Sleep(1500 * ms)
+
+		calls := st.seen("")
+		require.Len(w.t, calls, 1)
+		assert.Equal(w.t, []store.Claim{claim}, calls[0].claims)
+	})
 }
