@@ -186,7 +186,9 @@ func (s *Store) Grant(ctx context.Context, principal string) error {
 func (s *Store) create(ctx context.Context) error {
 	err := s.run(ctx, "create the table", createSettingsSQL+s.table.script())
 	if wrong, ok := errors.AsType[*store.MisconfiguredError](err); ok {
-		return &store.MisconfiguredError{Remedy: wrong.Remedy + unhide, Err: wrong.Err}
+		explained := *wrong
+		explained.Remedy += unhide
+		return &explained
 	}
 	return err
 }

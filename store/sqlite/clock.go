@@ -17,7 +17,9 @@ type reading struct {
 
 // add returns the time d later.
 func (r reading) add(d time.Duration) reading {
-	return reading{wall: r.wall + int64(d), boot: r.boot + int64(d), bootID: r.bootID}
+	r.wall += int64(d)
+	r.boot += int64(d)
+	return r
 }
 
 // sub returns the time from earlier to r. It prefers the boot clock, which cannot be set, but that clock can only

@@ -80,7 +80,9 @@ var errWitnessGone = errors.New("a row that was just written is gone, perhaps be
 // WithoutEffect removes [store.ErrUnclear] from the error of a request that cannot have changed the caller's lock.
 func WithoutEffect(err error) error {
 	if down, ok := errors.AsType[*store.UnavailableError](err); ok && down.Unclear {
-		return &store.UnavailableError{Op: down.Op, Busy: down.Busy, RetryAfter: down.RetryAfter, Err: down.Err}
+		certain := *down
+		certain.Unclear = false
+		return &certain
 	}
 	return err
 }
