@@ -200,12 +200,7 @@ func (r tickRig) testTransactions(t *testing.T) {
 		_, err := r.locks.OncePerTick(ctx, "fees", r.schedule, func(ctx context.Context) error { return appendEvent(ctx, tx) })
 		return err
 	})
-	if r.driver == "sqlite" { // the transaction has locked the file, so no lock can be acquired inside it
-		require.ErrorIs(t, err, mutex.ErrInvalid)
-		assert.True(t, r.start(t, r.locks, "fees"), "the tick is still free")
-		return
-	}
-	require.NoError(t, err)
-	assert.Equal(t, 2, r.events(t))
-	assert.False(t, r.start(t, r.locks, "fees"))
+	require.ErrorIs(t, err, mutex.ErrNested)
+	assert.Equal(t, 1, r.events(t))
+	assert.True(t, r.start(t, r.locks, "fees"), "the tick is still free")
 }
