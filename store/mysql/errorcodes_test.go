@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
+	"regexp"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
@@ -26,6 +28,21 @@ func TestRouterWithConnectionSharingIsAMisconfiguration(t *testing.T) {
 
 	require.ErrorIs(t, err, store.ErrMisconfigured)
 	require.ErrorContains(t, err, "connect to the server itself")
+}
+
+func TestProxySQLWithoutARuleIsAMisconfiguration(t *testing.T) {
+	reported := &mysql.MySQLError{Number: 9006}
+	err := meaningOf(reported).Classify(t.Context(), servererr.Failure{Op: "get", MayBeOutage: true, Err: reported})
+
+	require.ErrorIs(t, err, store.ErrMisconfigured)
+	require.ErrorContains(t, err, "sends all statements of that user to the primary")
+}
+
+func TestProxySQLSeesOnlyAPlainTimeout(t *testing.T) {
+	skipped := regexp.MustCompile(`/\*.*?\*/`) // ProxySQL skips only a comment without a line break
+	for _, statement := range []string{fmt.Sprintf(limitIdleSQL, 30), restoreIdleSQL} {
+		require.Regexp(t, `^SET wait_timeout = +@?\w+ *$`, skipped.ReplaceAllString(statement, ""))
+	}
 }
 
 func TestUntrustedCertificateMeansTheSameOnLinuxAndMacOS(t *testing.T) {
