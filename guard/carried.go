@@ -28,12 +28,23 @@ func innermostGuard(ctx context.Context) *Guard {
 	return g
 }
 
+// ancestors yields the guards from whose contexts ctx derives, innermost first.
+func ancestors(ctx context.Context) iter.Seq[*Guard] {
+	return func(yield func(*Guard) bool) {
+		for g := innermostGuard(ctx); g != nil; g = innermostGuard(g.ctx.Context) {
+			if !yield(g) {
+				return
+			}
+		}
+	}
+}
+
 // Carried yields the guards that ctx carries, innermost first. A context carries a guard if it is that guard's context
 // or derives from it. Each guard of a LockAll also brings the later names of that LockAll with it.
 func Carried(ctx context.Context) iter.Seq[*Guard] {
 	return func(yield func(*Guard) bool) {
 		var listed *composite // the LockAll whose later names have just been yielded
-		for g := innermostGuard(ctx); g != nil; g = innermostGuard(g.ctx.Context) {
+		for g := range ancestors(ctx) {
 			if !yield(g) {
 				return
 			}
@@ -52,6 +63,16 @@ func Carried(ctx context.Context) iter.Seq[*Guard] {
 			}
 		}
 	}
+}
+
+// carries reports whether [Carried] yields g for ctx.
+func carries(ctx context.Context, g *Guard) bool {
+	for carried := range Carried(ctx) {
+		if carried == g {
+			return true
+		}
+	}
+	return false
 }
 
 // FromContext returns the innermost guard with the given name that ctx carries, whether or not the lock is still held.
@@ -88,6 +109,7 @@ func (g *Guard) standIn() *Guard {
 	s.composite = g.composite
 	s.joined = g.joined
 	s.isPart = true
+	s.valuesFrom = g.valuesFrom
 	s.carriedByCall = g.carriedByCall
 	s.isolation = g.isolation
 	s.running.Store(true)

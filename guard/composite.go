@@ -23,6 +23,8 @@ type composite struct {
 	failed   bool                      // Fail was called
 	fencedTx txID                      // the last transaction in which a fence covered all rows
 	fencedBy *Control                  // the part whose Fence method did that
+
+	valuesFrom context.Context // see [Guard]; that of the last part
 }
 
 // tie adds the guard part to g's [composite], a lock that consists of several guards and is lost if any of them is
@@ -49,6 +51,13 @@ func (g *Guard) tie(part *Guard) {
 	} else {
 		all.joins = append(all.joins, j)
 		all.cancels = append(all.cancels, j.end)
+	}
+
+	hasNewValues := part == g || j != nil && j.addsValues
+	if hasNewValues {
+		all.valuesFrom = part.valuesFrom
+	} else {
+		part.valuesFrom = all.valuesFrom
 	}
 	all.mu.Unlock()
 
