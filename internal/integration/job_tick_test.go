@@ -67,6 +67,7 @@ func TestTicksOnEveryStore(t *testing.T) {
 			t.Run("an early start waits", r.testEarlyStart)
 			t.Run("the row names its run", r.testRowNamesItsRun)
 			t.Run("only the job's lock is visible", r.testOnlyTheJobIsVisible)
+			t.Run("the row is renewed", r.testRowIsRenewed)
 			t.Run("transactions", r.testTransactions)
 		})
 	}
@@ -164,6 +165,21 @@ func (r tickRig) testRowNamesItsRun(t *testing.T) {
 	require.EventuallyWithT(t, func(collect *assert.CollectT) {
 		_, err := r.locks.OncePerTick(t.Context(), "crashed", r.schedule, noWork, mutex.WithTTL(200*time.Millisecond))
 		assert.ErrorContains(collect, err, run.Run+": its run has not renewed the lock")
+	}, time.Minute, 50*time.Millisecond)
+}
+
+func (r tickRig) testRowIsRenewed(t *testing.T) {
+	locks := r.client(t, r.locks.Store(), mutex.Config{Renew: 100 * time.Millisecond})
+	g, err := locks.Lock(t.Context(), "long", mutex.WithSchedule(r.schedule))
+	require.NoError(t, err)
+	defer g.Unlock()
+
+	require.EventuallyWithT(t, func(collect *assert.CollectT) {
+		row, err := r.rows.Get(t.Context(), jobs.TickRow("long", r.tick))
+		require.NoError(collect, err)
+		assert.Greater(collect, row.Renewed, row.Acquired)
+		assert.Equal(collect, g.Owner(), jobs.ParseTick(row).Run)
+		assert.Greater(collect, row.Left, 4*time.Hour, "the row must still outlast its tick")
 	}, time.Minute, 50*time.Millisecond)
 }
 

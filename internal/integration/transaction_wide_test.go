@@ -102,7 +102,7 @@ func (c *countedFences) Fence(ctx context.Context, tx any, grant store.Lease) er
 	return fencer.Fence(ctx, tx, grant)
 }
 
-func TestFenceCostsOneStatementForEachLock(t *testing.T) {
+func TestFenceCostsOneStatementForAllLocks(t *testing.T) {
 	t.Parallel()
 	for _, driver := range serverDrivers {
 		t.Run(driver, func(t *testing.T) {
@@ -124,11 +124,10 @@ func TestFenceCostsOneStatementForEachLock(t *testing.T) {
 					return cost(all.Context(), locks)
 				}
 
-				further := 1
+				want := cost(t.Context(), s.locks)
 				if driver == "mysql" {
-					further += 2 // to limit the idle time, and to restore it
+					want += 2 // to limit the idle time, and to restore it
 				}
-				want := cost(t.Context(), s.locks) + further
 				assert.Equal(t, want, underAll(s.locks, 1), form)
 				assert.Equal(t, want, underAll(s.locks, 12), form)
 				require.NoError(t, s.locks.RWLock("catalog", 12).Write(t.Context(), func(ctx context.Context) error {
@@ -136,9 +135,46 @@ func TestFenceCostsOneStatementForEachLock(t *testing.T) {
 					return nil
 				}))
 
-				assert.Equal(t, want+4, underAll(wrapped, 5), "%s: only the first fence checks that the transaction is open", form)
+				assert.Equal(t, want+5, underAll(wrapped, 5), "%s: only the first fence checks that the transaction is open", form)
 				assert.Subset(t, wrapper.names, customers(5), "a wrapper's Fence sees every row")
 			}
+		})
+	}
+}
+
+func TestKeptLocksShareTheFenceOfTheirTransaction(t *testing.T) {
+	t.Parallel()
+	for _, driver := range serverDrivers {
+		t.Run(driver, func(t *testing.T) {
+			t.Parallel()
+			s := startService(t, driver)
+			network, dsn := behindProxy(t, s.address, s.dsn)
+			db := s.connect(t, dsn)
+
+			// importItems locks n items inside a DoTx, and keeps them until it has returned.
+			importItems := func(n int, beforeCommit func(mutex.Guards)) error {
+				var kept mutex.Guards
+				defer func() { _ = kept.Unlock() }()
+				return s.locks.DoTx(t.Context(), db, "import", func(ctx context.Context, tx *sql.Tx) error {
+					for _, name := range customers(n) {
+						g, err := s.locks.Lock(ctx, name, unrenewed)
+						require.NoError(t, err)
+						kept = append(kept, g)
+					}
+					beforeCommit(kept)
+					return appendEvent(ctx, tx)
+				}, unrenewed)
+			}
+			cost := func(n int) int {
+				return roundTrips(network, func() { require.NoError(t, importItems(n, func(mutex.Guards) {})) })
+			}
+			assert.Equal(t, cost(1), cost(12))
+
+			events := s.events(t)
+			err := importItems(12, func(kept mutex.Guards) { s.takeAway(t, kept[7]) })
+			require.ErrorIs(t, err, mutex.ErrLost)
+			assert.ErrorContains(t, err, "customer/0007")
+			assert.Equal(t, events, s.events(t))
 		})
 	}
 }
