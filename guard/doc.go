@@ -51,12 +51,30 @@
 //
 // # Related locks
 //
-// Work under one lock often acquires another. The contexts show how such locks are related:
+// Work under one lock often acquires another. The contexts show how such locks are related, and [Guard.DoTx] commits only
+// if the related locks of the same client are held too.
 //
-//   - A context carries a guard if it derives from that guard's context. The context of any guard of a LockAll carries
-//     all its names. A call can join a lock that its context carries, and is refused instead of waiting for it.
-//   - An outer lock is a carried lock whose loss would cancel the context. After context.WithoutCancel, a lock is still
-//     carried, but it is no longer an outer lock. [Guard.DoTx] commits only if its outer locks are held.
-//   - An inner lock is one that the function of a DoTx acquires with the context that it receives. DoTx commits only if
-//     its inner locks are held too.
+// A context carries a guard if it derives from that guard's context. The context of any guard of a LockAll carries all its
+// names. A call with mutex.WithJoin joins a lock that its context carries, and any other call is refused instead of waiting
+// for it. So to keep a lock after a transaction, call the client's DoTx with mutex.WithJoin.
+//
+// An outer lock is a carried lock whose loss would cancel the context. DoTx fences its outer locks, except on Galera and in
+// a multi-primary group. If an outer lock is no longer held, the error matches [store.ErrLost] or context.Canceled. After
+// mutex.WithoutCancel or context.WithoutCancel, a lock is still carried, but the transaction is independent of it.
+//
+// An inner lock is one that the function of a DoTx acquires with the context that it receives. DoTx fences an inner lock
+// that is still held. If the function has unlocked it, DoTx rolls back with mutex.ErrNested, because the next holder could
+// miss the changes. So take all names with LockAll before DoTx, and pass mutex.WithJoin inside. These locks may be unlocked
+// before the commit:
+//
+//   - A lock with mutex.WithParent or mutex.WithoutCancel, which say that the transaction does not depend on it.
+//   - A slot of a semaphore, or a lock that has run a DoTx of its own.
+//   - A lock that was fenced in the transaction, because its row then stays until the commit.
+//   - A lock with a minimum hold or a handle, if that lasts until the commit. DoTx checks only the time, and does not notice
+//     if a handle is used or released. This does not apply to the writer of an RWLock, whose hold lets readers in.
+//
+// Two calls inside a DoTx fail at once with mutex.ErrNested, because its rollback could not undo them:
+//
+//   - A job with a schedule as an inner lock. Call DoTx inside the job instead.
+//   - Another DoTx on the same pool, if the running one belongs to an outer lock. Pass the transaction on instead.
 package guard
