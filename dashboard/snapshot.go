@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/aaravsoft/leasehold/internal/client/humanize"
 	"github.com/aaravsoft/leasehold/internal/client/jobs"
+	"github.com/aaravsoft/leasehold/internal/client/nextwaiter"
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -59,7 +59,7 @@ func readSnapshot(ctx context.Context, st store.Inspector, prefix string) (snap 
 		snap.leases = append(snap.leases, l)
 	}
 
-	snap.nextWaiters, err = humanize.NextInLine(ctx, st, snap.leases)
+	snap.nextWaiters, err = nextwaiter.Read(ctx, st, snap.leases)
 	if err != nil {
 		return snapshot{}, err
 	}

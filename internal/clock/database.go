@@ -15,3 +15,12 @@ func HeldFor(row store.Lease) time.Duration { return DatabaseTime(row).Sub(row.A
 
 // SinceRenewal returns how long ago the lease had last been renewed or acquired when the database read the row.
 func SinceRenewal(row store.Lease) time.Duration { return DatabaseTime(row).Sub(row.Renewed) }
+
+// Since returns how long ago t, which is one of the row's times, was when the database read the row. The database's time cannot
+// be derived from an expired row, so in that case Since uses this machine's clock.
+func Since(row store.Lease, t time.Time) time.Duration {
+	if row.Left <= 0 {
+		return time.Since(t)
+	}
+	return DatabaseTime(row).Sub(t)
+}

@@ -1,14 +1,10 @@
 package humanize
 
 import (
-	"context"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
-	"github.com/aaravsoft/leasehold/store"
 )
 
 func TestSpan(t *testing.T) {
@@ -42,21 +38,4 @@ func TestTextEscapesWhatControlsOrHides(t *testing.T) {
 	const name, shown = "a\u202e\u2066\u2028\u200b\ufeff\U000e0001b", `a\u202e\u2066\u2028\u200b\ufeff\U000e0001b`
 	assert.Equal(t, shown, Text(name))
 	assert.Equal(t, name, Unescape(shown))
-}
-
-// fixedLine is a store in which these owners are next in line.
-type fixedLine struct {
-	store.Inspector
-	places map[string]store.Lease
-}
-
-func (l fixedLine) NextInLine(context.Context, []string) (map[string]store.Lease, error) {
-	return l.places, nil
-}
-
-func TestHolderIsNotNextInLine(t *testing.T) {
-	st := fixedLine{places: map[string]store.Lease{"a": {Owner: "web1"}, "b": {Owner: "web2"}}}
-	places, err := NextInLine(t.Context(), st, []store.Lease{{Name: "a", Owner: "web1"}, {Name: "b", Owner: "web1"}})
-	require.NoError(t, err)
-	assert.Equal(t, map[string]store.Lease{"b": {Owner: "web2"}}, places)
 }

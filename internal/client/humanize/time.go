@@ -67,13 +67,4 @@ func Remaining(l store.Lease) float64 {
 func Left(l store.Lease) string { return Span((l.Left + time.Second - 1).Truncate(time.Second)) }
 
 // Age formats how long ago t was at the moment when the store read the lease.
-func Age(l store.Lease, t time.Time) string { return Span(Since(l, t).Truncate(time.Second)) }
-
-// Since is like [Age], but returns a duration. The store's time cannot be derived from an expired lease, so in that
-// case Since uses this machine's clock.
-func Since(l store.Lease, t time.Time) time.Duration {
-	if l.Left <= 0 {
-		return time.Since(t)
-	}
-	return clock.DatabaseTime(l).Sub(t)
-}
+func Age(l store.Lease, t time.Time) string { return Span(clock.Since(l, t).Truncate(time.Second)) }

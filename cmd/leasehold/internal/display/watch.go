@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/client/humanize"
+	"github.com/aaravsoft/leasehold/internal/clock"
 	"github.com/aaravsoft/leasehold/internal/protocol/handle"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -145,7 +146,7 @@ func (w *watch) list(leases []store.Lease, width int) *table {
 		row[3].style = gaugeStyle(l)
 		if expired(l) {
 			row[1].style = faint
-		} else if humanize.Since(l, l.Acquired) < freshFor {
+		} else if clock.Since(l, l.Acquired) < freshFor {
 			row[1].style = newer
 		}
 		t.rows = append(t.rows, row)

@@ -1,4 +1,5 @@
-package humanize
+// Package nextwaiter reads who is next in line for a lock, for the CLI and the dashboard.
+package nextwaiter
 
 import (
 	"context"
@@ -6,9 +7,9 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// NextInLine returns the next-waiter rows of the given locks, by name. It returns none if the store is not a
+// Read returns the next-waiter rows of the given locks, by name. It returns none if the store is not a
 // [store.LineInspector].
-func NextInLine(ctx context.Context, st store.Inspector, held []store.Lease) (map[string]store.Lease, error) {
+func Read(ctx context.Context, st store.Inspector, held []store.Lease) (map[string]store.Lease, error) {
 	line, ok := st.(store.LineInspector)
 	if !ok {
 		return nil, nil
