@@ -175,6 +175,8 @@ func TestShowFollowsTheLastTick(t *testing.T) {
 		time.Sleep(time.Hour) // the row of the first tick is still there
 		start(errors.New("the disk is full"))
 		assert.Contains(t, shown(), "T01:00:00Z, free again")
+
+		time.Sleep(time.Minute)
 		start(nil)
 		assert.Contains(t, shown(), "T01:00:00Z, taken by")
 
