@@ -44,10 +44,10 @@ func TestIsJumbled(t *testing.T) {
 }
 
 func TestIsUnpronounceable(t *testing.T) {
-	masked := []string{"qwrtzpsdfghjklxc", "QWRTZPSDFGHJKLXC", "00000000deadbeef", "ABABABAB2ABABABA"}
+	masked := []string{"qwrtzpsdfghjklxc", "QWRTZPSDFGHJKLXC", "00000000deadbeef", "ABABABAB2ABABABA", "QWR7TZPS", "tul1pmap", "12maple3"}
 	kept := []string{
 		"internationalization", "INTERNALSERVERERROR", "Durchschnittsgeschwindigkeit", "1798761600000000000", "qwrtzpsdfghjklx",
-		"customerexport2027",
+		"customerexport2027", "QWR7TZP", "1048576bytes",
 	}
 	assertShape(t, isUnpronounceable, masked, kept)
 }
@@ -79,6 +79,8 @@ func TestIsAnnounced(t *testing.T) {
 		`run backup --encrypt-key «`+someUUID+`»: exit status 1`,
 		`run keytool -storepass «tulip42»: exit status 1`,
 		`login with secret_id=«`+someUUID+`»: 400`,
+		`token «dev-eu-`+someUUID+`» has no scopes`,
+		`403 (Authorization: Custom «`+someUUID+`»)`,
 		`send <Password>«tulip42»</Password>: 400`,
 	)
 	assertMarked(t,
@@ -108,6 +110,7 @@ func TestFamiliarIdentifiersStay(t *testing.T) {
 	assertMarked(t,
 		`order 1a2b3c4d-1a2b-4c3d-8a1b-1a2b3c4d5e6f has no file /srv/1A2B3C4D-1A2B-4C3D-8A1B-1A2B3C4D5E6F.pdf`,
 		`snapshot 20270105T030000Z is 26h3m12.5s old`,
+		`sha256sum finds no base64url in v1alpha2`,
 		`SIGSEGV at pc=0x4a3b2c, status 0xC0000005`,
 		`dial tcp [2001:db8::8a2e:370]:443: SQLSTATE 42P01`,
 	)
@@ -172,7 +175,7 @@ func TestRandomKeysInOrdinaryErrorsAreMasked(t *testing.T) {
 		{"Base64", digits + small + capitals + "+/"},
 		{"Base64url", digits + small + capitals + "-_"},
 	}
-	limits := []struct{ length, percent int }{{8, 80}, {12, 50}, {16, 10}, {24, 3}, {32, 1}}
+	limits := []struct{ length, percent int }{{8, 60}, {12, 25}, {16, 10}, {24, 3}, {32, 1}}
 
 	random := rand.New(rand.NewPCG(1, 2))
 	fragment := regexp.MustCompile(`[[:alnum:]]{5,}`)
