@@ -224,6 +224,15 @@ func TestPauseOfSlots(t *testing.T) {
 		assert.Equal(t, []string{"job", "job (2)"}, paused)
 	})
 
+	withOperator(t, "a resume finds the slots that no run has shown", func(t *testing.T, r *operatorRig) {
+		require.NoError(t, r.operator.PauseSlots(t.Context(), request, 3, Slots{}, hooks))
+		var resumed []string
+		require.NoError(t, r.operator.ResumeJob(t.Context(), "job", 0, func(slot string, _ time.Duration) {
+			resumed = append(resumed, slot)
+		}))
+		assert.Equal(t, []string{"job", "job (2)", "job (3)"}, resumed)
+	})
+
 	withOperator(t, "nothing is paused if a slot cannot be", func(t *testing.T, r *operatorRig) {
 		found := Slots{Rows: []store.Lease{{Name: "job (2)", Left: time.Minute}}}
 		assert.ErrorIs(t, r.operator.PauseSlots(t.Context(), request, 2, found, hooks), errOwnRun)

@@ -206,6 +206,22 @@ func TestTickIsSkippedInSilenceOnlyWithProof(t *testing.T) {
 		assert.True(t, startHourly(t, r.client(Config{})))
 	})
 
+	bubble(t, "with replicas, that holder has the time to confirm both rows", func(t *testing.T) {
+		r := newPairRig(t)
+		g := mustLock(t, r.client(Config{}), "job")
+		time.AfterFunc(12*time.Second, func() { _ = g.Unlock() })
+		assert.True(t, startHourly(t, r.client(Config{})))
+	})
+
+	bubble(t, "a start whose first read has failed reads again when it is refused", func(t *testing.T) {
+		r := newRig(t)
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Renew, Name: r.tickRow(), Times: 1, Fail: downError(errDown)})
+		defer mustLock(t, r.healthy(Config{}), "job", WithSchedule(everyHour)).Unlock()
+		r.sleepUntil(15 * time.Second)
+		assert.False(t, startHourly(t, r.client(Config{})))
+		assert.Equal(t, 1, r.faults.Hits())
+	})
+
 	for name, c := range map[string]struct {
 		block func(t *testing.T, c *Client) (end func() error)
 		why   string
