@@ -118,3 +118,33 @@ func TestStartIsToldOnlyWhatIsKnownAboutThePreviousRun(t *testing.T) {
 		assert.Contains(t, skip.Why(), c.want, "%+v", c)
 	}
 }
+
+func TestHolderOfTheNameAndTheTick(t *testing.T) {
+	const owner = "web1/aaaaaaaaaaaaaaaa"
+	const hold, takeLimit = 30 * time.Minute, 9 * time.Second
+	tick := Tick{At: noon, Next: noon.Add(time.Hour)}
+	now := noon.Add(time.Second)
+
+	for name, c := range map[string]struct {
+		owner, metadata   string
+		heldFor, lastsFor time.Duration
+		mayTake, taken    bool
+	}{
+		"a new plain lock":           {owner, "", takeLimit - 1, time.Minute, true, false},
+		"an older plain lock":        {owner, "", takeLimit, time.Minute, false, false},
+		"a run with a hold":          {owner, "", time.Minute + time.Second, hold, false, true},
+		"a run of the previous tick": {owner, "", time.Minute + time.Second + 1, hold, false, false},
+		"a run that has ended":       {store.FinishedOwner(owner), "", 0, hold, false, true},
+		"a pause":                    {store.FinishedOwner(owner), "[paused by ada]", 0, hold, false, false},
+		"a broken lock":              {store.BrokenOwner(owner), "", 0, hold, false, false},
+	} {
+		acquired := now.Add(-c.heldFor)
+		held := &store.HeldError{Lease: store.Lease{
+			Owner: c.owner, Metadata: c.metadata, Acquired: acquired, Renewed: now,
+			Expires: acquired.Add(c.lastsFor), Left: c.lastsFor - c.heldFor,
+		}}
+		assert.Equal(t, c.mayTake, MayTakeTick(held, takeLimit), name)
+		assert.Equal(t, c.taken, tick.TakenByHold(held, hold, now) != nil, name)
+		assert.NoError(t, tick.TakenByHold(held, 0, now), "%s, for a job without a hold", name)
+	}
+}

@@ -140,3 +140,10 @@ func TestLastTick(t *testing.T) {
 	assert.True(t, found)
 	assert.Equal(t, want, last)
 }
+
+func TestStartWaitsForTheStoreLessThanItsHold(t *testing.T) {
+	tick := Tick{At: noon, Next: noon.Add(4 * time.Minute)}
+	assert.Equal(t, 2*time.Minute, tick.StoreWait(0))
+	assert.Equal(t, 2*time.Minute, tick.StoreWait(time.Hour))
+	assert.Equal(t, 30*time.Second, tick.StoreWait(time.Minute))
+}

@@ -308,6 +308,15 @@ func TestPauseDoesNotWaitForever(t *testing.T) {
 		assert.NoError(t, <-later)
 	})
 
+	bubble(t, "a job can wait for the run of another job", func(t *testing.T) {
+		c := newRig(t).client(three())
+		g := mustLock(t, c, "another job")
+		time.AfterFunc(time.Second, func() { assert.NoError(t, g.Unlock()) })
+		assert.NoError(t, c.Do(t.Context(), "job", func(ctx context.Context) error {
+			return c.Pause(ctx, "another job", time.Hour, "")
+		}))
+	})
+
 	bubble(t, "Close ends the wait for a holder", func(t *testing.T) {
 		r := newRig(t)
 		g, c := mustLock(t, r.client(three()), "job"), r.client(three())

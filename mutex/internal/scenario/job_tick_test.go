@@ -264,6 +264,20 @@ func TestTickIsSkippedInSilenceOnlyWithProof(t *testing.T) {
 		assert.True(t, startHourly(t, c))
 	})
 
+	bubble(t, "a start waits in line, so holders that take turns cannot keep it out", func(t *testing.T) {
+		r := newRig(t)
+		g := mustLock(t, r.client(Config{}), "job")
+		r.sleepUntil(10 * time.Second)
+		var start sync.WaitGroup
+		start.Go(func() { assert.True(t, startHourly(t, r.client(Config{}), WithWait(time.Minute))) })
+
+		r.sleepUntil(20 * time.Second)
+		require.NoError(t, g.Unlock())
+		_, err := r.healthy(Config{}).TryLock(t.Context(), "job")
+		assert.ErrorIs(t, err, ErrHeld)
+		start.Wait()
+	})
+
 	bubble(t, "a resume does not reopen a tick", func(t *testing.T) {
 		c := newRig(t).healthy(Config{})
 		require.True(t, startHourly(t, c))
@@ -309,6 +323,24 @@ func TestStartDoesNotTakeItsOwnRowForAnotherRun(t *testing.T) {
 				assert.Greater(t, r.faults.Hits(), 1)
 			})
 		}
+	}
+
+	for name, cleanup := range map[string]faultstore.Fault{
+		"hanging": {Times: 3, HangBefore: true},
+		"failing": {Times: 10, Fail: downError(errDown)},
+	} {
+		bubble(t, "the tick is given back because the name was lost, and the cleanup is "+name, func(t *testing.T) {
+			r := newRig(t)
+			cleanup.Ops = faultstore.Release
+			cleanup.Name = r.tickRow()
+			r.faults.Add(cleanup)
+			r.afterGrant(r.tickRow(), func() {
+				_, _ = r.mem.Release(t.Context(), []store.Claim{{Name: "job", Owner: r.owner("job")}})
+				time.Sleep(2 * time.Second) // a renewal finds the loss
+			})
+			assert.True(t, startHourly(t, r.client(Config{Renew: time.Second})))
+			assert.Greater(t, r.faults.Hits(), 1)
+		})
 	}
 
 	for _, pause := range []time.Duration{0, 10 * time.Second} {
