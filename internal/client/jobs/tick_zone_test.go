@@ -39,6 +39,8 @@ func TestScheduleWithoutAZoneIsRejectedOnEveryDay(t *testing.T) {
 		"weekdays": minutesWhere(func(t time.Time) bool { return t.Weekday()%6 != 0 }),
 		"uneven":   minutesWhere(func(t time.Time) bool { return t.Minute()%30 == 0 || t.Minute()%30 == 5 }),
 		"yearly":   func(t time.Time) time.Time { return time.Date(t.Year()+1, 1, 1, 0, 0, 0, 0, t.Location()) },
+		"monthly":  func(t time.Time) time.Time { return time.Date(t.Year(), t.Month()+1, 1, 0, 0, 0, 0, time.UTC) },
+		"new year": func(t time.Time) time.Time { return time.Date(t.Year()+1, 1, 1, 0, 0, 0, 0, time.UTC) },
 		"calendar": since2027(minutesWhere(atThree)),
 	} {
 		for day := range 7 {
