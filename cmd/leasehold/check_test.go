@@ -16,6 +16,7 @@ import (
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/display"
 	"github.com/aaravsoft/leasehold/internal/client/jobs"
 	"github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
 )
 
@@ -182,5 +183,9 @@ func TestShowFollowsTheLastTick(t *testing.T) {
 
 		time.Sleep(24 * time.Hour)
 		assert.Contains(t, shown(), "T01:00:00Z, done by")
+
+		start(errors.New("the disk is full"))
+		time.Sleep(store.MaxHold)
+		assert.Contains(t, shown(), "T01:00:00Z, too long ago")
 	})
 }
