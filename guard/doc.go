@@ -52,7 +52,7 @@
 // # Related locks
 //
 // Work under one lock often acquires another. The contexts show how such locks are related, and [Guard.DoTx] commits only
-// if the related locks of the same client are held too.
+// if its outer and inner locks of the same client are held too.
 //
 // A context carries a guard if it derives from that guard's context. The context of any guard of a LockAll carries all its
 // names. A call with mutex.WithJoin joins a lock that its context carries, and any other call is refused instead of waiting
@@ -73,8 +73,8 @@
 //   - A lock with a minimum hold or a handle, if that lasts until the commit. DoTx checks only the time, and does not notice
 //     if a handle is used or released. This does not apply to the writer of an RWLock, whose hold lets readers in.
 //
-// Two calls inside a DoTx fail at once with mutex.ErrNested, because its rollback could not undo them:
+// These calls inside a DoTx fail at once with mutex.ErrNested, because its rollback could not undo them:
 //
 //   - A job with a schedule as an inner lock. Call DoTx inside the job instead.
-//   - Another DoTx on the same pool, if the running one belongs to an outer lock. Pass the transaction on instead.
+//   - Another DoTx on the same pool whose context is canceled with the first one's guard. Pass the transaction on instead.
 package guard
