@@ -30,6 +30,8 @@ func TestExplainSkip(t *testing.T) {
 	paused.Lease.Metadata = "[paused by ada]"
 	reserved := row(owner, hold, 0)
 	reserved.Reserved = true
+	pausing := row(done, 0, 0)
+	pausing.Reserved = true
 	taken := func(held *store.HeldError) error { return Tick{}.TakenBy("report", held.Lease) }
 
 	once := Start{MinHold: hold}
@@ -59,6 +61,7 @@ func TestExplainSkip(t *testing.T) {
 		"a crash with a shorter hold":   {once, plain, Unfinished, SkipCrashed, true},
 		"a waiter is next":              {once, reserved, "", SkipOtherWork, true},
 		"a pause":                       {thorough, paused, "", SkipOperator, false},
+		"a pause is next":               {once, pausing, "", SkipOperator, false},
 		"a broken lock":                 {once, row(broken, 0, 0), "", SkipOperator, false},
 		"a crash with a shorter TTL":    {thorough, row(owner, 0, 0), Unfinished, SkipCrashed, true},
 		"an end that was not recorded":  {thorough, row(done, 0, 0), Unfinished, SkipTaken, true},
