@@ -93,7 +93,7 @@ func TestNestedJoinsDoNotMultiplyLookups(t *testing.T) {
 					ctx := nest(t, c, root, contexts[layer], firstNames(namesIn(layer)))
 					contexts = append(contexts, context.WithValue(ctx, layerKey(layer), true))
 				}
-				innermost := contexts[layers]
+				innermost := joinNames(contexts[layers], t, c, firstNames(2)).Context()
 
 				root.lookups.Store(0)
 				assert.Nil(t, innermost.Value(absentKey{}))
@@ -124,6 +124,13 @@ func TestJoinHasTheValuesOfALockThatItsParentLacks(t *testing.T) {
 
 		parent := context.WithValue(context.Background(), key, "the parent's")
 		assert.Equal(t, "the parent's", joinNames(ctx, t, c, []string{"b"}, WithParent(parent)).Context().Value(key))
+	})
+
+	bubble(t, "the parent carries another LockAll", func(t *testing.T) {
+		c := newRig(t).healthy(Config{})
+		ctx := joinNames(context.WithValue(context.Background(), key, "the lock's"), t, c, []string{"a", "b"}).Context()
+		parent := joinNames(context.Background(), t, c, []string{"x", "y"}).Context()
+		assert.Equal(t, "the lock's", joinNames(ctx, t, c, []string{"b"}, WithParent(parent)).Context().Value(key))
 	})
 
 	bubble(t, "only a later name of a LockAll has the value", func(t *testing.T) {
