@@ -55,6 +55,7 @@ func TestTicksOfEveryFormatStayTaken(t *testing.T) {
 				require.NoError(t, err, name)
 				require.False(t, ran, name)
 
+				want[0].Tick = sample.Tick // Each job has one run, and the sample states their tick only once.
 				runs, err := locks.History(t.Context(), name)
 				require.NoError(t, err)
 				require.Equal(t, want, runs, name)
