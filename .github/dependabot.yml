@@ -13,16 +13,14 @@ updates:
         patterns: ["*"]
     ignore:
       - dependency-name: github.com/aaravsoft/leasehold # tools/release/pin sets this version
-      - dependency-name: github.com/spf13/pflag # see "Dependencies" in ARCHITECTURE.md
-        versions: [">= 1.1.0"]
-      - dependency-name: github.com/sqlc-dev/teesql # see "Dependencies" in ARCHITECTURE.md
   - package-ecosystem: gomod
     directories: [/tools, /tools/release]
     schedule:
       interval: monthly
-    allow: # go.mod marks tools as indirect, so they must be named. For actionlint, see ARCHITECTURE.md.
+    allow: # go.mod marks tools as indirect, so they must be named.
       - { dependency-name: github.com/golangci/golangci-lint/v2, dependency-type: all }
       - { dependency-name: github.com/goreleaser/nfpm/v2, dependency-type: all }
+      - { dependency-name: github.com/rhysd/actionlint, dependency-type: all }
       - { dependency-name: gotest.tools/gotestsum, dependency-type: all }
       - { dependency-type: direct }
     groups:

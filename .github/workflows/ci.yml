@@ -16,10 +16,10 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - run: sudo apt-get update && sudo apt-get install -y postgresql pgbouncer mariadb-server galera-4 rsync
       - run: .ci/run
-  newest-go: # .ci/run names a fixed version, and this job notices a later one.
+  newest-go: # The other jobs name a version of Go, and this one notices a later one.
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     env:
@@ -41,7 +41,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - run: |
           "$CONDA/bin/conda" create -y -p "$RUNNER_TEMP/mysql" --override-channels -c conda-forge mysql-server=8.4
           echo "LEASEHOLD_MYSQL_BIN=$RUNNER_TEMP/mysql/bin" >> "$GITHUB_ENV"
@@ -59,7 +59,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - if: runner.os == 'macOS'
         run: brew install postgresql@17
       # The image has PostgreSQL. Hiding it leaves the tests with SQLite and the simulated SQL Server.
@@ -99,7 +99,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - name: Create a database that locks like Azure SQL Database
         if: matrix.database == 'optimized'
         run: >-

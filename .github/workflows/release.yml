@@ -14,7 +14,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: 1.26.x # go.mod names the oldest patch, which lacks later security fixes.
+          go-version: 1.27.x # go.mod names the oldest patch, which lacks later security fixes.
           check-latest: true
       # These are the servers of the job "linux" in ci.yml. Otherwise the tests would use whichever the image has.
       - run: sudo apt-get update && sudo apt-get install -y postgresql pgbouncer mariadb-server

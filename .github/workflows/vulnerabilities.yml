@@ -18,7 +18,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: 1.26.x # as in release.yml, because the standard library is checked too
+          go-version: 1.27.x # as in release.yml, because the standard library is checked too
           check-latest: true
       - run: GOTOOLCHAIN=auto go install golang.org/x/vuln/cmd/govulncheck@latest
       - run: govulncheck -C ${{ matrix.module }} ./...

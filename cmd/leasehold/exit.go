@@ -28,10 +28,12 @@ const (
 // exitError is an error with an exit code. If its text is empty, no message is printed.
 type exitError struct {
 	code int
-	error
+	err  error
 }
 
-func (e *exitError) Unwrap() error { return e.error }
+func (e *exitError) Error() string { return e.err.Error() }
+
+func (e *exitError) Unwrap() error { return e.err }
 
 // exitWith returns an error that only sets the exit code.
 func exitWith(code int) error { return &exitError{code, errors.New("")} }

@@ -1,9 +1,29 @@
 package main
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
 
-// The help lists the subcommands in the order in which they were added. cobra has only this global setting for that.
-func init() { cobra.EnableCommandSorting = false }
+// cobra has these settings only as global variables.
+func init() {
+	cobra.EnableCommandSorting = false // the help lists the subcommands in the order in which they were added
+	cobra.AddTemplateFunc("flagUsages", flagUsages)
+}
+
+// flagUsages formats flags for 80 columns. pflag appends [=true|false] to a flag whose value has the method IsBoolFlag,
+// which would leave little room for the descriptions. So flagUsages formats copies whose values lack that method.
+func flagUsages(flags *pflag.FlagSet) string {
+	copies := pflag.NewFlagSet("", pflag.ContinueOnError)
+	flags.VisitAll(func(flag *pflag.Flag) {
+		plain := *flag
+		if flag.Value.Type() == "bool" {
+			plain.Value = struct{ pflag.Value }{flag.Value}
+		}
+		copies.AddFlag(&plain)
+	})
+	return copies.FlagUsagesWrapped(80)
+}
 
 // addGroup adds subcommands that the help lists under one title.
 func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
@@ -36,11 +56,11 @@ const usageTemplate = `Usage:
 {{- if .HasAvailableLocalFlags}}
 
 Flags:
-{{.LocalFlags.FlagUsagesWrapped 80 | trimTrailingWhitespaces}}{{end}}
+{{flagUsages .LocalFlags | trimTrailingWhitespaces}}{{end}}
 {{- if .HasAvailableInheritedFlags}}
 
 Global Flags:
-{{.InheritedFlags.FlagUsagesWrapped 80 | trimTrailingWhitespaces}}{{end}}
+{{flagUsages .InheritedFlags | trimTrailingWhitespaces}}{{end}}
 {{- if .HasExample}}
 
 Examples:

@@ -19,6 +19,7 @@ func TestHelpFits80Columns(t *testing.T) {
 		subcommand := strings.Fields(todo[0].CommandPath())[1:]
 		code, help, _ := inProcess(t, nil, append(subcommand, "--help")...)
 		assert.Zero(t, code)
+		assert.NotContains(t, help, "[=true|false]", "it takes the room of the descriptions")
 		for line := range strings.SplitSeq(help, "\n") {
 			if cronLine.MatchString(line) {
 				continue // a crontab cannot continue a command on the next line

@@ -100,7 +100,7 @@ func (d Database) book(t *testing.T, locks *mutex.Client, entry int, level sql.I
 	if d.OneWriter {
 		happen(t, d.Store, held)
 	}
-	work := func(exec Exec) error { //nolint:unparam // the signature is that of Database.DoTx
+	work := func(exec Exec) error {
 		require.NoError(t, exec("SELECT COUNT(*) FROM "+d.Table)) // takes the snapshot
 		require.NoError(t, exec(fmt.Sprint("INSERT INTO ", d.Table, " (entry) VALUES (", entry, ")")))
 		if !d.OneWriter {

@@ -25,11 +25,11 @@ func (c *compiler) dateAdd(nodes []ast.ScalarExpression, s *scope) (operand, err
 		return operand{}, sqlerr.New(174, "The dateadd function requires 3 argument(s).").With(15, 1).Ends(sqlerr.EndsCompilation)
 	}
 	milliseconds := map[string]int64{"millisecond": 1, "second": 1000}
-	word, ok := nodes[0].(*ast.ColumnReferenceExpression)
-	if !ok || len(word.MultiPartIdentifier.Identifiers) != 1 || milliseconds[rows.Fold(word.MultiPartIdentifier.Identifiers[0].Value)] == 0 {
+	datepart, ok := nodes[0].(*ast.IdentifierLiteral)
+	if !ok || milliseconds[rows.Fold(datepart.Value)] == 0 {
 		return operand{}, sqlerr.Unsupported("DATEADD of anything but seconds and milliseconds")
 	}
-	unit := milliseconds[rows.Fold(word.MultiPartIdentifier.Identifiers[0].Value)]
+	unit := milliseconds[rows.Fold(datepart.Value)]
 	number, err := c.scalar(nodes[1], s)
 	if err != nil {
 		return number, err
