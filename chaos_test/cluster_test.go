@@ -189,7 +189,7 @@ func (r *clusterRun) compete(ctx context.Context, i int, c *history.Client, work
 			continue
 		}
 		r.granted[i].Store(time.Now().UnixNano())
-		pause(g.Context(), time.Duration(rng.Int64N(int64(10*time.Millisecond))))
+		pause(g.Context(), rng.N(10*time.Millisecond))
 		_ = g.Unlock()
 		r.grants.Add(1)
 	}

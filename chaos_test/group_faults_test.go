@@ -164,7 +164,7 @@ func (g *group) lags(node int) fault {
 			g.tally.add(name, 1)
 			m := g.nodes[node]
 			was := m.lag
-			m.lag = time.Duration(rng.Int64N(int64(4 * time.Second)))
+			m.lag = rng.N(4 * time.Second)
 			return func() {
 				g.mu.Lock()
 				defer g.mu.Unlock()

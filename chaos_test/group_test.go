@@ -62,8 +62,8 @@ func newGroup(c confirmation, seed uint64, clients int) *group {
 	g := &group{confirm: c, splits: 3 * time.Second}
 	rng := rand.New(rand.NewPCG(seed, 4))
 	for range members {
-		m := &member{table: newFlawedTable("", seed), lag: time.Duration(rng.Int64N(int64(20 * time.Millisecond)))}
-		m.table.Step(time.Duration(rng.Int64N(int64(skew)))) // the nodes' clocks differ by less than skew
+		m := &member{table: newFlawedTable("", seed), lag: rng.N(20 * time.Millisecond)}
+		m.table.Step(rng.N(skew)) // the nodes' clocks differ by less than skew
 		m.table.readOnly = true
 		g.nodes = append(g.nodes, m)
 	}

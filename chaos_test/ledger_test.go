@@ -57,7 +57,7 @@ func newLedger(engine ledgerEngine, clients int, open func(app string) (*sql.DB,
 func (l *ledger) use(client int, g *history.Guard, rng *rand.Rand, longest time.Duration) {
 	err := l.enter(l.dbs[client], g.Name(), func() {
 		if rng.IntN(4) == 0 {
-			time.Sleep(time.Duration(rng.Int64N(int64(longest))))
+			time.Sleep(rng.N(longest))
 		}
 	}, func(ctx context.Context, tx *sql.Tx) error { return g.Fence(ctx, tx) })
 	if err == nil {

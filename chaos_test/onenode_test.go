@@ -122,7 +122,7 @@ func (n *oneNode) ahead() (back func()) {
 }
 
 func slow(rng *rand.Rand) time.Duration {
-	return 20*time.Millisecond + time.Duration(rng.Int64N(int64(700*time.Millisecond)))
+	return 20*time.Millisecond + rng.N(700*time.Millisecond)
 }
 
 // always returns one fault, for random operations.

@@ -171,14 +171,14 @@ func (r *run) work(ctx context.Context, i int, c *history.Client, rng *rand.Rand
 		name, ttl := fmt.Sprintf("lock-%d", rng.IntN(r.names)), r.ttls[rng.IntN(len(r.ttls))]
 		wait := []time.Duration{0, ttl / 2, 3 * ttl, 10 * ttl}[rng.IntN(4)]
 		r.lock(ctx, i, c, rng, name, ttl, wait)
-		pause(ctx, time.Duration(rng.Int64N(int64(ttl/8))))
+		pause(ctx, rng.N(ttl/8))
 	}
 }
 
 // bursts repeatedly locks many names at once and unlocks them at once, until the run is over. That makes the store
 // batch its statements.
 func (r *run) bursts(ctx context.Context, c *history.Client, rng *rand.Rand) {
-	for ttl := slices.Max(r.ttls); r.burst > 0 && ctx.Err() == nil; pause(ctx, time.Duration(rng.Int64N(int64(ttl)))) {
+	for ttl := slices.Max(r.ttls); r.burst > 0 && ctx.Err() == nil; pause(ctx, rng.N(ttl)) {
 		r.lockTogether(ctx, c, ttl, 0, r.resource.write)
 	}
 }
@@ -205,7 +205,7 @@ func (r *run) lockTogether(ctx context.Context, c *history.Client, ttl, wait tim
 func (r *run) lock(ctx context.Context, i int, c *history.Client, rng *rand.Rand, name string, ttl, wait time.Duration) {
 	if rng.IntN(10) == 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Duration(rng.Int64N(int64(3*ttl))))
+		ctx, cancel = context.WithTimeout(ctx, rng.N(3*ttl))
 		defer cancel()
 	}
 	if g, err := c.Lock(ctx, name, ttl, wait); err == nil {
@@ -222,7 +222,7 @@ func (r *run) hold(g *history.Guard, rng *rand.Rand, ttl time.Duration) {
 	left := time.Duration(rng.ExpFloat64() * r.profile.work * float64(ttl))
 	for left > 0 && g.Context().Err() == nil {
 		r.resource.write(g)
-		step := min(left, ttl/20+time.Duration(rng.Int64N(int64(ttl/5))))
+		step := min(left, ttl/20+rng.N(ttl/5))
 		left -= step
 		pause(g.Context(), step)
 	}
@@ -230,7 +230,7 @@ func (r *run) hold(g *history.Guard, rng *rand.Rand, ttl time.Duration) {
 		r.resource.write(g)
 	} else if rng.IntN(3) == 0 {
 		// The holder has ignored its context, or was stopped. The token protects the resource.
-		time.Sleep(time.Duration(rng.Int64N(int64(2 * ttl))))
+		time.Sleep(rng.N(2 * ttl))
 		r.resource.write(g)
 	}
 }
@@ -255,7 +255,7 @@ func (r *run) operate(ctx context.Context, inspector store.Inspector, rng *rand.
 		if err != nil {
 			continue
 		}
-		time.Sleep(time.Duration(rng.Int64N(int64(20 * time.Millisecond))))
+		time.Sleep(rng.N(20 * time.Millisecond))
 		e := history.Event{Kind: history.Sent, Client: "op", ID: r.rec.NextID(), Op: history.Break, Name: row.Name, Owner: row.Owner}
 		r.rec.Add(e)
 		broken, err := inspector.Break(context.WithoutCancel(ctx), row.Name, row.Owner)

@@ -37,7 +37,7 @@ func newSQLGroup(t *testing.T, of groupOf, seed uint64, clients int) *sqlGroup {
 		Nodes:                 []mssqlsim.NodeOptions{{Name: "a", Mode: of.mode}, {Name: "b", Mode: of.mode}, {Name: "c", Mode: of.mode}},
 		Server:                mssqlsim.Options{},
 		SessionTimeout:        100 * time.Millisecond,
-		Resolving:             time.Duration(rng.Int64N(int64(100 * time.Millisecond))),
+		Resolving:             rng.N(100 * time.Millisecond),
 		RowVersionReservation: []uint64{0, 4000}[rng.IntN(2)],
 	})
 	if of.mode == mssqlsim.Synchronous {
@@ -45,7 +45,7 @@ func newSQLGroup(t *testing.T, of groupOf, seed uint64, clients int) *sqlGroup {
 	}
 	for _, name := range g.group.Nodes() {
 		server := g.group.Node(name)
-		server.Node.Step(time.Duration(rng.Int64N(int64(skew))))
+		server.Node.Step(rng.N(skew))
 		g.servers = append(g.servers, server)
 	}
 	for i := range clients {
@@ -90,11 +90,11 @@ func (g *sqlGroup) faults() []fault {
 		g.forced("forced failover, split", g.group.SplitFailover, g.group.EndSplit),
 		fault{name: "a node is down", resource: role, longest: split, begin: g.down, hits: g.tally.of("a node is down")},
 		g.node("a secondary lags", func(name string, rng *rand.Rand) func() {
-			g.group.SetLag(name, time.Duration(rng.Int64N(int64(time.Second))))
+			g.group.SetLag(name, rng.N(time.Second))
 			return func() { g.group.SetLag(name, 0) }
 		}),
 		g.node("the readers of a secondary lag", func(name string, rng *rand.Rand) func() {
-			g.group.SetRedoLag(name, time.Duration(rng.Int64N(int64(time.Second))))
+			g.group.SetRedoLag(name, rng.N(time.Second))
 			return func() { g.group.SetRedoLag(name, 0) }
 		}),
 	)

@@ -20,11 +20,9 @@ func TestDrain(t *testing.T) {
 		})
 		r.move(31*time.Minute, 0)
 		require.ErrorContains(t, r.g.Err(), "WithMaxHold")
-		time.Sleep(3*time.Second - 1)
-		synctest.Wait()
+		synctest.Sleep(3*time.Second - 1)
 		require.True(t, r.State().NeedsRenewal())
-		time.Sleep(time.Nanosecond)
-		synctest.Wait()
+		synctest.Sleep(time.Nanosecond)
 		require.False(t, r.State().NeedsRenewal(), "Drain is over")
 	})
 

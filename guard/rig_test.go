@@ -56,11 +56,11 @@ func newRig(t *testing.T, parent context.Context, change ...func(*setup)) *rig {
 	t.Helper()
 	spinning := make(chan struct{})
 	r := &rig{start: time.Now(), onSpin: sync.OnceFunc(func() { close(spinning) })}
-	s := setup{read: r.now, Grant: Grant{Name: "job", TTL: 3 * time.Second, Release: func(context.Context) error {
+	s := setup{read: r.now, Name: "job", TTL: 3 * time.Second, Release: func(context.Context) error {
 		r.causeAtRelease = context.Cause(r.g.Context())
 		r.note("release")
 		return nil
-	}}}
+	}}
 	for _, c := range change {
 		c(&s)
 	}

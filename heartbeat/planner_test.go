@@ -218,7 +218,7 @@ func (m *model) send(b batch) {
 // respond returns a random result for each row.
 func (m *model) respond(b batch, sent time.Duration, end callEnd, trouble, whole bool) {
 	var outcomes []outcome
-	after := time.Duration(m.rng.IntN(2)) * time.Duration(m.rng.Int64N(int64(10*time.Second)))
+	after := time.Duration(m.rng.IntN(2)) * m.rng.N(10*time.Second)
 	for _, e := range b.schedules {
 		l := m.leaseOf[e]
 		if end != late {
@@ -279,10 +279,10 @@ func TestPlanKeepsItsPromisesWhateverHappens(t *testing.T) {
 			for range 1 + m.rng.IntN(60) {
 				interval := logUniform(m.rng, 20*time.Millisecond, longest)
 				trust := time.Duration(float64(interval) * (1.7 + 3*m.rng.Float64()))
-				m.after(time.Duration(m.rng.Int64N(int64(3*longest))), func() {
-					l := m.add(interval, trust, time.Duration(m.rng.Int64N(int64(trust-interval))))
+				m.after(m.rng.N(3*longest), func() {
+					l := m.add(interval, trust, m.rng.N(trust-interval))
 					if m.rng.IntN(3) == 0 {
-						m.after(time.Duration(m.rng.Int64N(int64(10*longest))), func() { m.remove(l) })
+						m.after(m.rng.N(10*longest), func() { m.remove(l) })
 					}
 				})
 			}
@@ -318,7 +318,7 @@ func TestPlanBoundsTheRounds(t *testing.T) {
 				if s, ok := shortest[group]; !ok || interval < s {
 					shortest[group] = interval
 				}
-				m.add(interval, 3*interval, time.Duration(m.rng.Int64N(int64(interval/2))))
+				m.add(interval, 3*interval, m.rng.N(interval/2))
 			}
 			m.run(20 * time.Second) // after the first round of each target
 			clear(m.rounds)
@@ -346,7 +346,7 @@ func TestPlanLeavesLongIntervalsAloneBesideAShortOne(t *testing.T) {
 	m.stable = true
 	const n = 10_000
 	for range n {
-		m.add(10*time.Second, 27*time.Second, time.Duration(m.rng.Int64N(int64(time.Second))))
+		m.add(10*time.Second, 27*time.Second, m.rng.N(time.Second))
 	}
 	short := m.add(66*time.Millisecond, 150*time.Millisecond, 0)
 	m.run(100 * time.Second)

@@ -38,7 +38,7 @@ func TestRounds(t *testing.T) {
 	t.Run("no renewal is skipped in 10,000 cycles", func(t *testing.T) {
 		rng := rand.New(rand.NewPCG(8, 8))
 		st := &fakeStore{respond: func(context.Context, int, []store.Claim) error {
-			time.Sleep(time.Duration(rng.Int64N(int64(2 * time.Second))))
+			time.Sleep(rng.N(2 * time.Second))
 			return nil
 		}}
 		bubble(t, st, func(w *world) {
@@ -147,8 +147,7 @@ func TestAddAndStop(t *testing.T) {
 			time.Sleep(time.Hour)
 			require.Zero(t, reads.Load())
 			targets := w.addMany(3, 3*time.Second, time.Second)
-			time.Sleep(10 * time.Second)
-			synctest.Wait()
+			synctest.Sleep(10 * time.Second)
 			for _, g := range targets {
 				g.stop()
 				g.stop()
@@ -299,8 +298,7 @@ func TestClocks(t *testing.T) {
 				j.mu.Lock()
 				j.step = tt.step
 				j.mu.Unlock()
-				time.Sleep(250 * ms)
-				synctest.Wait()
+				synctest.Sleep(250 * ms)
 				assert.Equal(t, tt.want, len(st.seen("")) == 1, "sent as soon as the jump is noticed")
 				time.Sleep(time.Minute)
 				assert.True(t, g.live())

@@ -63,7 +63,7 @@ var calls atomic.Int64
 func (r *run) newCall(d dice, by *client, what, name string) *call {
 	id := fmt.Sprint("call ", calls.Add(1))
 	return &call{
-		span: span{from: time.Now()}, run: r, dice: d.fork(), client: by, id: id, what: what, name: name,
+		from: time.Now(), run: r, dice: d.fork(), client: by, id: id, what: what, name: name,
 		opts: []mutex.Option{mutex.WithMetadata(id)},
 	}
 }

@@ -30,7 +30,7 @@ func (r *run) untilTick() time.Duration { return interval - time.Since(r.began)%
 
 // tick calls the job on one worker. The workers' clocks differ by less than half of the hold, as the manual requires.
 func (r *run) tick(d dice, p *process) {
-	for next := time.Duration(0); r.sleep(next + d.upTo(hold/2)); next = r.untilTick() {
+	for next := time.Duration(0); r.sleep(next + d.N(hold/2)); next = r.untilTick() {
 		c := r.newCall(d, p.current(), r.job.what, r.job.name)
 		c.tick = 1 + int(time.Since(r.began)/interval)
 		c.opts = append(c.opts, mutex.WithMinHold(hold), mutex.WithTTL(r.job.ttl))
@@ -38,10 +38,10 @@ func (r *run) tick(d dice, p *process) {
 			c.opts = append(c.opts, mutex.WithReopenOnFailure())
 		}
 		if d.chance(r.faults) {
-			c.client.link.suffer(oneOf(d, slowRequest, slowResponse), ttl+d.upTo(hold))
+			c.client.link.suffer(oneOf(d, slowRequest, slowResponse), ttl+d.N(hold))
 		}
 		if r.job.what == byWrite.what && d.chance(0.5) {
-			c.client.link.stallAfterRefusal(hold + ttl/2 + d.upTo(ttl)) // until another writer's hold has ended
+			c.client.link.stallAfterRefusal(hold + ttl/2 + d.N(ttl)) // until another writer's hold has ended
 		}
 		c.make(r.job.way)
 		r.look()
@@ -64,7 +64,7 @@ func (r *run) crowd(d dice, p *process) {
 
 // holdJobName does other work under the job's name, without a minimum hold, as a manual repair would.
 func (r *run) holdJobName(d dice, p *process) {
-	for r.sleep(d.upTo(interval)) {
+	for r.sleep(d.N(interval)) {
 		c := r.newCall(d, p.current(), byDo.what, r.job.name)
 		c.opts = append(c.opts, mutex.WithWait(oneOf(d, 0, ttl)))
 		c.make(byDo)
@@ -85,13 +85,13 @@ func (r *run) pauseAndResume(d dice) {
 			c.returns(op(ctx, c.client))
 			cancel()
 			r.look()
-			again = c.err != nil && d.chance(0.8) && r.sleep(d.upTo(ttl/10))
+			again = c.err != nil && d.chance(0.8) && r.sleep(d.N(ttl/10))
 		}
 	}
-	for r.sleep(d.upTo(interval)) {
-		pause := time.Millisecond + d.upTo(oneOf(d, hold, 2*hold, time.Hour))
+	for r.sleep(d.N(interval)) {
+		pause := time.Millisecond + d.N(oneOf(d, hold, 2*hold, time.Hour))
 		operate("Pause", pause, func(ctx context.Context, c *client) error { return c.Pause(ctx, r.job.name, pause, "by the operator") })
-		if r.sleep(d.upTo(oneOf(d, ttl/4, interval))) && d.chance(0.8) {
+		if r.sleep(d.N(oneOf(d, ttl/4, interval))) && d.chance(0.8) {
 			operate("Resume", 0, func(ctx context.Context, c *client) error { return c.Resume(ctx, r.job.name) })
 		}
 	}
@@ -101,7 +101,7 @@ func (r *run) pauseAndResume(d dice) {
 // breakLocks is an operator who takes locks away from running work.
 func (r *run) breakLocks(d dice) {
 	names := append(append(slots(r.catalog()), r.accounts()...), r.catalog(), r.job.name, r.job.name)
-	for r.sleep(d.upTo(ttl / 3)) {
+	for r.sleep(d.N(ttl / 3)) {
 		r.breakLock(oneOf(d, names...))
 	}
 }
@@ -122,7 +122,7 @@ type reading struct {
 
 // monitor reads the job's history from time to time.
 func (r *run) monitor(d dice) {
-	for r.sleep(d.upTo(ttl)) {
+	for r.sleep(d.N(ttl)) {
 		_ = r.readHistory() // the primary may be down
 	}
 }

@@ -100,9 +100,9 @@ func (l *link) draw(claims []store.Claim) (fault, time.Duration) {
 	case time.Now().Before(l.ends):
 		return l.trouble, time.Until(l.ends)
 	case d.chance(l.run.faults):
-		return oneOf(d, refused, requestLost, responseLost, late, slowRequest, slowResponse), d.upTo(oneOf(d, ttl/4, ttl, interval))
+		return oneOf(d, refused, requestLost, responseLost, late, slowRequest, slowResponse), d.N(oneOf(d, ttl/4, ttl, interval))
 	case l.latency > 0:
-		return none, d.upTo(l.latency)
+		return none, d.N(l.latency)
 	}
 	return none, 0
 }
@@ -113,7 +113,7 @@ func send[T any](ctx context.Context, l *link, op string, claims []store.Claim, 
 	if ctx.Err() != nil {
 		return response, &store.UnavailableError{Op: op, Err: ctx.Err()}
 	}
-	r, s := l.run, &statement{client: l.client, op: op, claims: claims, span: span{from: time.Now()}}
+	r, s := l.run, &statement{client: l.client, op: op, claims: claims, from: time.Now()}
 	var delay time.Duration
 	s.fault, delay = l.draw(claims)
 	r.depart()

@@ -22,8 +22,8 @@ func inMemory(seed uint64) site {
 		refusal: errors.New("deadlock"), doubt: errors.New("the primary has left its group"),
 	}
 	if d := newDice(^seed); seed%2 == 0 {
-		c.replica, c.lag = memory.New(), d.upTo(ttl/20)
-		s.failOver = func() { c.failOver(d.upTo(interval)) }
+		c.replica, c.lag = memory.New(), d.N(ttl/20)
+		s.failOver = func() { c.failOver(d.N(interval)) }
 	}
 	return s
 }

@@ -250,7 +250,7 @@ func (p *process) stop() *client {
 
 // restart closes the clients of a process, mostly during a tick.
 func (r *run) restart(d dice, p *process) {
-	for r.sleep(r.untilTick() + d.upTo(hold)) {
+	for r.sleep(r.untilTick() + d.N(hold)) {
 		if old := r.replace(p); old != nil {
 			r.close(d, old)
 		}
@@ -276,7 +276,5 @@ func newDice(seed uint64) dice { return dice{rand.New(rand.NewPCG(seed, 0))} }
 func (d dice) fork() dice { return newDice(d.Uint64()) }
 
 func (d dice) chance(p float64) bool { return d.Float64() < p }
-
-func (d dice) upTo(most time.Duration) time.Duration { return time.Duration(d.Int64N(int64(most))) }
 
 func oneOf[T any](d dice, choices ...T) T { return choices[d.IntN(len(choices))] }

@@ -95,7 +95,7 @@ func (r *run) drawWays(d dice) []way {
 
 // serve makes the calls of one worker.
 func (r *run) serve(d dice, p *process, ways []way) {
-	for r.sleep(d.upTo(ttl)) {
+	for r.sleep(d.N(ttl)) {
 		w, name := oneOf(d, ways...), oneOf(d, r.accounts()...)
 		switch w.what {
 		case byRead.what, byWrite.what:
@@ -114,9 +114,9 @@ func (c *call) make(w way) {
 	limit := patience
 	switch c.dice.IntN(10) {
 	case 0:
-		limit = c.dice.upTo(ttl)
+		limit = c.dice.N(ttl)
 	case 1:
-		c.opts = append(c.opts, mutex.WithMaxHold(time.Millisecond+c.dice.upTo(ttl/2)))
+		c.opts = append(c.opts, mutex.WithMaxHold(time.Millisecond+c.dice.N(ttl/2)))
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
@@ -177,13 +177,13 @@ func (c *call) toil(ctx context.Context) error {
 	d := c.dice
 	if d.chance(0.15) { // as if its process were frozen: it renews nothing, and does not see its context end
 		c.plan += "frozen"
-		frozen := ttl + d.upTo(ttl)
+		frozen := ttl + d.N(ttl)
 		c.client.link.suffer(refused, frozen)
 		time.Sleep(frozen)
 		return nil
 	}
 	c.plan += "toil"
-	takes := d.upTo(oneOf(d, ttl/10, ttl/2, ttl))
+	takes := d.N(oneOf(d, ttl/10, ttl/2, ttl))
 	if c.tick > 0 && d.chance(0.1) {
 		takes += interval // into the next tick
 	}
@@ -258,7 +258,7 @@ func (c *call) joinAll(ctx context.Context) error {
 		return c.passOn(c.tx.err)
 	}
 	c.plan += "in the background"
-	takes := c.dice.upTo(ttl)
+	takes := c.dice.N(ttl)
 	c.run.background.Go(func() {
 		transact(func(ctx context.Context, tx *sql.Tx) error {
 			time.Sleep(takes)

@@ -62,7 +62,7 @@ func (a *app) doctor(ctx context.Context, asJSON, readOnly bool) error {
 
 	switch {
 	case asJSON:
-		err = printJSON(a, findings, display.NewFindingRow)
+		err = a.printJSON(findings, display.NewFindingRow)
 	case readOnly && !failed:
 		err = a.printf("%s\nResult: no problem was found; locks were not tried.\n", a.terminal().Findings(findings))
 	case failed || incomplete:

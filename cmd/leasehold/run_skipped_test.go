@@ -22,10 +22,10 @@ func TestSkipIsSilentOnlyIfItIsRoutine(t *testing.T) {
 	tick := jobs.Tick{At: time.Date(2027, time.January, 5, 3, 0, 0, 0, time.UTC)}
 	taken := &jobs.TickTakenError{Tick: tick, Run: owner, Held: held}
 	skip := func(reason jobs.Reason, err error) *job.SkipError {
-		return &job.SkipError{Skip: jobs.Skip{Reason: reason, Held: held}, Err: err}
+		return &job.SkipError{Reason: reason, Held: held, Err: err}
 	}
-	tooLate := &job.SkipError{Skip: jobs.Skip{Reason: jobs.SkipTooLate}, Err: &jobs.TickOverError{Tick: tick}}
-	doneLongAgo := &job.SkipError{Skip: jobs.Skip{Reason: jobs.SkipTaken}, Err: &jobs.TickOverError{Tick: tick, Succeeded: true}}
+	tooLate := &job.SkipError{Reason: jobs.SkipTooLate, Err: &jobs.TickOverError{Tick: tick}}
+	doneLongAgo := &job.SkipError{Reason: jobs.SkipTaken, Err: &jobs.TickOverError{Tick: tick, Succeeded: true}}
 	recurring := job.Job{Name: "report", MinHold: time.Hour}
 	waiting := job.Job{Name: "report", MinHold: time.Hour, Wait: time.Minute}
 

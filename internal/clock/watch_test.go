@@ -51,8 +51,7 @@ func TestAWatcherThatBlocksDelaysNoOther(t *testing.T) {
 			})()
 		}
 		slept.Store(int64(time.Hour))
-		time.Sleep(maxWatch)
-		synctest.Wait()
+		synctest.Sleep(maxWatch)
 		require.EqualValues(t, 2, told.Load())
 	})
 }

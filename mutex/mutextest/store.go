@@ -30,11 +30,8 @@ func (f *faulty) Passes(st store.Store) bool { return st == f }
 
 var errOutage = &store.UnavailableError{Err: errors.New("outage simulated by mutextest")}
 
-func unlessDown[In, Out any](
-	ctx context.Context,
-	f *faulty,
-	call func(context.Context, In) (Out, error),
-	in In,
+func (f *faulty) unlessDown[In, Out any](
+	ctx context.Context, call func(context.Context, In) (Out, error), in In,
 ) (out Out, _ error) {
 	if f.outages.Load() > 0 {
 		return out, errOutage
@@ -43,23 +40,23 @@ func unlessDown[In, Out any](
 }
 
 func (f *faulty) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
-	return unlessDown(ctx, f, f.Store.Acquire, c)
+	return f.unlessDown(ctx, f.Store.Acquire, c)
 }
 
 func (f *faulty) Renew(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
-	return unlessDown(ctx, f, f.Store.Renew, claims)
+	return f.unlessDown(ctx, f.Store.Renew, claims)
 }
 
 func (f *faulty) Release(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
-	return unlessDown(ctx, f, f.Store.Release, claims)
+	return f.unlessDown(ctx, f.Store.Release, claims)
 }
 
 func (f *faulty) Survey(ctx context.Context, names []string) (store.Survey, error) {
-	return unlessDown(ctx, f, f.Store.Survey, names)
+	return f.unlessDown(ctx, f.Store.Survey, names)
 }
 
 func (f *faulty) Get(ctx context.Context, name string) (store.Lease, error) {
-	return unlessDown(ctx, f, f.Store.Get, name)
+	return f.unlessDown(ctx, f.Store.Get, name)
 }
 
 func (f *faulty) Finish(ctx context.Context, c store.Claim, hold time.Duration) (store.Lease, error) {

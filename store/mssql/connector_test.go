@@ -100,8 +100,7 @@ func TestConnectorFailures(t *testing.T) {
 				errs <- err
 			}()
 		}
-		time.Sleep(budget.Patience)
-		synctest.Wait()
+		synctest.Sleep(budget.Patience)
 		assert.True(t, st.pool.LoggingIn())
 		began := time.Now()
 		require.NoError(t, st.Close())

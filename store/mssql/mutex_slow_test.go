@@ -105,8 +105,8 @@ func (l *slowLocks) run(t *testing.T) {
 		pause(ctx, length)
 		s.Off()
 		stalls++
-		pause(ctx, time.Second+time.Duration(l.random.Int64N(int64(2*time.Second)))) // the server can finish pending statements
-		length = time.Second + time.Duration(l.random.Int64N(int64(l.longest-time.Second)))
+		pause(ctx, time.Second+l.random.N(2*time.Second)) // the server can finish pending statements
+		length = time.Second + l.random.N(l.longest-time.Second)
 	}
 	l.sim.SetPace(mssqlsim.Pace{})
 	var lost atomic.Int64

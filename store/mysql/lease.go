@@ -111,7 +111,7 @@ func (s *Store) startRelease(c *call.Batch) {
 	}
 
 	release := s.beginRelease(c.Claims[0])
-	sqlpool.Start(s.releases.operation, c, release, settleRelease, resume)
+	s.releases.operation.Start(c, release, settleRelease, resume)
 }
 
 // settleRelease returns the result if the first statement has deleted the row, and no further one is needed.

@@ -103,7 +103,7 @@ func (s *suite) begin() *sql.Tx {
 
 func (s *suite) fencer() store.Fencer {
 	s.Helper()
-	return as[store.Fencer](s, "the store is not a store.Fencer; if this is intended, leave Harness.Begin nil")
+	return s.as[store.Fencer]("the store is not a store.Fencer; if this is intended, leave Harness.Begin nil")
 }
 
 // fence fences a new transaction, and commits it if that succeeds.

@@ -91,7 +91,7 @@ var surveyCases = []testCase{
 
 func (s *suite) surveyor() store.Surveyor {
 	s.Helper()
-	return as[store.Surveyor](s, "Harness.Surveys is set, but the store is not a store.Surveyor")
+	return s.as[store.Surveyor]("Harness.Surveys is set, but the store is not a store.Surveyor")
 }
 
 func (s *suite) survey(names ...string) store.Survey {

@@ -46,7 +46,7 @@ func (p *pruner) run() {
 		group.SetLimit(maxPruning)
 		for name, keep := range jobs {
 			group.Go(func() error {
-				_, err := call.Do(ctx, p.calls, "record", p.operator.limit, func(ctx context.Context) (struct{}, error) {
+				_, err := p.calls.Do(ctx, "record", p.operator.limit, func(ctx context.Context) (struct{}, error) {
 					return struct{}{}, prune(ctx, p.operator.store, name, keep)
 				})
 				return err

@@ -89,7 +89,7 @@ func (s Slots) first(n int, wanted func(store.Lease) bool) (store.Lease, bool) {
 
 // FindSlots reads the slots of a job. The caller can pass runs that it has not written to the store yet.
 func (o *Operator) FindSlots(ctx context.Context, job string, unwritten ...Run) (Slots, error) {
-	slots, err := call.Read(ctx, o.calls, "list", o.limit, func(ctx context.Context) (Slots, error) {
+	slots, err := o.calls.Read(ctx, "list", o.limit, func(ctx context.Context) (Slots, error) {
 		rows, err := rowsLikeSlots(ctx, o.store, job)
 		if err != nil && !rejectsPrefix(err) {
 			return Slots{}, err

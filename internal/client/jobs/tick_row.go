@@ -71,7 +71,8 @@ func LockName(name string) string {
 	if !IsTickRow(name) {
 		return name
 	}
-	return name[len(store.Records):strings.LastIndex(name, tickSeparator)]
+	lock, _, _ := strings.CutLast(name[len(store.Records):], tickSeparator)
+	return lock
 }
 
 // LastTick returns the tick of a job that was taken last, and false if none is known. The row of a tick expires at most a

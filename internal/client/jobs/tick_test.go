@@ -39,7 +39,7 @@ func TestTickAtAgreesWithALinearSearch(t *testing.T) {
 		i := random.IntN(len(times) - 2)
 		gap := times[i+1].Sub(times[i])
 		early := min(time.Minute, gap/4)
-		offsets := []time.Duration{0, time.Duration(random.Int64N(int64(gap))), gap - early - 1, gap - max(early, 1)}
+		offsets := []time.Duration{0, random.N(gap), gap - early - 1, gap - max(early, 1)}
 		offset := offsets[random.IntN(len(offsets))]
 		now := times[i].Add(offset)
 		if gap-offset <= early {

@@ -287,8 +287,7 @@ func TestEveryResponseArrivesOnce(t *testing.T) {
 				late.Add(1)
 			})
 			cancel()
-			time.Sleep(2 * limit)
-			synctest.Wait()
+			synctest.Sleep(2 * limit)
 			if err == nil {
 				returned++
 				assert.EqualValues(t, 9, lease.Token)

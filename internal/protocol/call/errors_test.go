@@ -120,7 +120,7 @@ func TestErrorsThatPassUntouched(t *testing.T) {
 
 func TestWithEarlierChangesOnlyTheTextOfACopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, timeout := call.Read(t.Context(), call.New(nil), "read", time.Second, func(ctx context.Context) (int, error) {
+		_, timeout := call.New(nil).Read(t.Context(), "read", time.Second, func(ctx context.Context) (int, error) {
 			<-ctx.Done()
 			return 0, &store.UnavailableError{Unclear: true, Busy: true, RetryAfter: time.Minute, Err: errEngine}
 		})

@@ -102,8 +102,7 @@ func TestFreeRoomGoesToTheFirstWaiter(t *testing.T) {
 			synctest.Wait()
 			assert.EqualValues(t, call.MaxHung+n+1, started.Load(), "each call that returns allows one more")
 		}
-		time.Sleep(2 * limit)
-		synctest.Wait()
+		synctest.Sleep(2 * limit)
 		require.Len(t, began, 3)
 		assert.ElementsMatch(t, []int{0, 1, 2}, []int{<-began, <-began, <-began})
 		close(free)

@@ -67,7 +67,8 @@ func (h Handle) NewBorrowedOwner(instance string) string { return h.newOwner(bor
 // borrowed the row. If that owner says who has detached the lock, so does the new one.
 func (h Handle) NewReturnedOwner(previous string) string {
 	if KindOf(previous) == Detached {
-		return store.NewOwner(previous[:strings.LastIndex(previous, "/")])
+		prefix, _, _ := strings.CutLast(previous, "/")
+		return store.NewOwner(prefix)
 	}
 	return store.NewOwner(h.ownerPrefix(detached))
 }

@@ -137,17 +137,17 @@ func (s *Store) Blocked() int {
 
 // Acquire implements [store.Store].
 func (s *Store) Acquire(ctx context.Context, c store.Claim) (store.Lease, error) {
-	return run(ctx, s, Acquire, []store.Claim{c}, func(ctx context.Context) (store.Lease, error) { return s.inner.Acquire(ctx, c) })
+	return s.run(ctx, Acquire, []store.Claim{c}, func(ctx context.Context) (store.Lease, error) { return s.inner.Acquire(ctx, c) })
 }
 
 // Renew implements [store.Store].
 func (s *Store) Renew(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
-	return run(ctx, s, Renew, claims, func(ctx context.Context) ([]store.Result, error) { return s.inner.Renew(ctx, claims) })
+	return s.run(ctx, Renew, claims, func(ctx context.Context) ([]store.Result, error) { return s.inner.Renew(ctx, claims) })
 }
 
 // Release implements [store.Store].
 func (s *Store) Release(ctx context.Context, claims []store.Claim) ([]store.Result, error) {
-	return run(ctx, s, Release, claims, func(ctx context.Context) ([]store.Result, error) { return s.inner.Release(ctx, claims) })
+	return s.run(ctx, Release, claims, func(ctx context.Context) ([]store.Result, error) { return s.inner.Release(ctx, claims) })
 }
 
 // Finish implements [store.Finisher] if the inner store does. For faults it counts as a Release.
@@ -156,10 +156,10 @@ func (s *Store) Finish(ctx context.Context, c store.Claim, hold time.Duration) (
 	if !ok {
 		return store.Lease{}, &store.MisconfiguredError{Remedy: "the store inside cannot finish"}
 	}
-	return run(ctx, s, Release, []store.Claim{c}, func(ctx context.Context) (store.Lease, error) { return finisher.Finish(ctx, c, hold) })
+	return s.run(ctx, Release, []store.Claim{c}, func(ctx context.Context) (store.Lease, error) { return finisher.Finish(ctx, c, hold) })
 }
 
-func run[T any](ctx context.Context, s *Store, op Op, claims []store.Claim, call func(context.Context) (T, error)) (T, error) {
+func (s *Store) run[T any](ctx context.Context, op Op, claims []store.Claim, call func(context.Context) (T, error)) (T, error) {
 	f, gate := s.faultFor(op, claims)
 	var none T
 	if f.Before != nil {

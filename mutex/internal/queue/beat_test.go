@@ -30,7 +30,7 @@ func TestPollsOfManyNamesGoTogether(t *testing.T) {
 			var beat Beat
 			queues, due := make([]Queue, names), make([]time.Time, names)
 			for i := range queues {
-				due[i] = start.Add(time.Duration(rng.Int64N(int64(time.Second))))
+				due[i] = start.Add(rng.N(time.Second))
 				queues[i] = Queue{NextWaiters: true, Notified: c.notified, Beat: &beat}
 				queues[i].Join(due[i], &Caller{})
 			}

@@ -32,16 +32,15 @@ func play(t *testing.T, rng *rand.Rand) {
 			callers = slices.Delete(callers, i, i+1)
 		}
 	}
-	upTo := func(d time.Duration) time.Duration { return time.Duration(rng.Int64N(int64(d))) }
 	for range 2000 {
 		switch n := rng.IntN(10); {
 		case n < 2:
 			c := &Caller{Claim: Claim{TTL: time.Duration(1+rng.IntN(2)) * time.Second}}
 			if rng.IntN(2) == 0 {
-				c.Until, c.Grace = now.Add(max(0, upTo(3*time.Second)-time.Second)), upTo(time.Second)
+				c.Until, c.Grace = now.Add(max(0, rng.N(3*time.Second)-time.Second)), rng.N(time.Second)
 			}
 			if rng.IntN(3) == 0 {
-				c.Ends = now.Add(upTo(10 * time.Second))
+				c.Ends = now.Add(rng.N(10 * time.Second))
 			}
 			q.Join(now, c)
 			callers = append(callers, c)
@@ -59,7 +58,7 @@ func play(t *testing.T, rng *rand.Rand) {
 					grants++
 				}
 			case 2, 3, 4, 5:
-				q.Refused(now, now, &store.HeldError{Lease: store.Lease{Owner: "a/b", Left: upTo(time.Minute)}, Next: rng.IntN(2) == 0, Again: upTo(time.Second)})
+				q.Refused(now, now, &store.HeldError{Lease: store.Lease{Owner: "a/b", Left: rng.N(time.Minute)}, Next: rng.IntN(2) == 0, Again: rng.N(time.Second)})
 			case 6:
 				q.Failed(now, 0)
 			case 7:
@@ -89,7 +88,7 @@ func play(t *testing.T, rng *rand.Rand) {
 		for _, c := range callers {
 			require.True(t, c.Until.IsZero() || !wake.IsZero() && !wake.After(c.Until.Add(c.Grace)), "a caller would wait too long")
 		}
-		now = now.Add(upTo(10 * time.Millisecond))
+		now = now.Add(rng.N(10 * time.Millisecond))
 	}
 	require.Greater(t, grants, 20)
 }

@@ -113,7 +113,7 @@ type span func() time.Duration
 func always(d time.Duration) span { return func() time.Duration { return d } }
 
 func (w *world) between(least, most time.Duration) span {
-	return func() time.Duration { return least + time.Duration(w.Int64N(int64(most-least))) }
+	return func() time.Duration { return least + w.N(most-least) }
 }
 
 type event struct {

@@ -122,11 +122,10 @@ type randomProcess struct {
 
 func newRandomProcess(random *rand.Rand, mem *memory.Store, tick time.Time) randomProcess {
 	pick := func(choices ...time.Duration) time.Duration { return choices[random.IntN(len(choices))] }
-	upTo := func(d time.Duration) time.Duration { return time.Duration(random.Int64N(int64(d))) }
 
 	p := randomProcess{tick: tick, works: pick(0, time.Second, 40*time.Second)}
 	for range 1 + random.IntN(2) {
-		late := pick(-upTo(time.Minute), 0, upTo(20*time.Millisecond), upTo(time.Minute), upTo(randomInterval-3*time.Minute))
+		late := pick(-random.N(time.Minute), 0, random.N(20*time.Millisecond), random.N(time.Minute), random.N(randomInterval-3*time.Minute))
 		p.starts = append(p.starts, late)
 	}
 	p.store = &unluckyStore{

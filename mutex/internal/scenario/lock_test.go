@@ -201,8 +201,7 @@ func TestLockContexts(t *testing.T) {
 			cancel()
 		}
 		r.faults.Clear()
-		time.Sleep(10 * time.Millisecond) // the last request may still be in flight
-		synctest.Wait()
+		synctest.Sleep(10 * time.Millisecond) // the last request may still be in flight
 		_, found := r.row("job")
 		require.False(t, found)
 		require.Zero(t, stateOf(c).Held)

@@ -158,5 +158,5 @@ func (c *competition) draw(n int) int { return int(c.upTo(time.Duration(n))) }
 func (c *competition) upTo(d time.Duration) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return time.Duration(c.rng.Int64N(int64(d)))
+	return c.rng.N(d)
 }

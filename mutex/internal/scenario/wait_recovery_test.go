@@ -91,10 +91,9 @@ func TestEveryWayOfWaitingRecovers(t *testing.T) {
 }
 
 func checkRecovery(t *testing.T, way wayOfWaiting, kind outageKind, random *rand.Rand) {
-	upTo := func(d time.Duration) time.Duration { return time.Duration(random.Int64N(int64(d))) }
 	r := newRig(t)
 	st := &outageStore{rows: r.mem, kind: kind, begins: r.start.Add(2 * time.Second)}
-	st.ends = st.begins.Add(3*time.Second + upTo(12*time.Second))
+	st.ends = st.begins.Add(3*time.Second + random.N(12*time.Second))
 
 	var callers sync.WaitGroup
 	hold := way.on(r.healthy(Config{}))
@@ -112,7 +111,7 @@ func checkRecovery(t *testing.T, way wayOfWaiting, kind outageKind, random *rand
 	waiting, acquired := context.WithDeadline(t.Context(), st.ends.Add(kind.recoveryLimit()))
 	defer acquired()
 	lock := way.on(r.on(st, Config{}))
-	gap := 500*time.Millisecond + upTo(2*time.Second)
+	gap := 500*time.Millisecond + random.N(2*time.Second)
 	claims := []int{1, 1000}[random.IntN(2)]
 	patience := []Option{WithWait(2 * time.Second), WithWait(time.Hour), WithStandby()}[random.IntN(3)]
 	timeout := []time.Duration{2 * time.Second, 5 * time.Second, time.Hour}[random.IntN(3)]
@@ -126,7 +125,7 @@ func checkRecovery(t *testing.T, way wayOfWaiting, kind outageKind, random *rand
 				return nil
 			}, patience, WithMetadata(nth(n%claims)))
 		})
-		time.Sleep(upTo(gap))
+		time.Sleep(random.N(gap))
 	}
 	callers.Wait()
 

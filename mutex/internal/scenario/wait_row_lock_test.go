@@ -27,8 +27,7 @@ func TestOnlyContentionThatLastsIsWarnedOf(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 			}
 			blockFor(r, block)
-			time.Sleep(block + 3*time.Second)
-			synctest.Wait()
+			synctest.Sleep(block + 3*time.Second)
 			require.Len(t, lines(), warnings)
 		}
 		require.Regexp(t, `WARN .*renewals are blocked.*the table is blocked`, lines()[0])

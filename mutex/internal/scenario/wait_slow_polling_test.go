@@ -78,7 +78,7 @@ func TestStandbyPollsSlowlyAndKeepsItsTurn(t *testing.T) {
 					time.Sleep(time.Minute)
 					require.LessOrEqual(t, st.n.Load(), c.requests)
 
-					time.Sleep(time.Duration(random.Int64N(int64(4 * time.Second))))
+					time.Sleep(random.N(4 * time.Second))
 					released := time.Now()
 					require.NoError(t, held[random.IntN(c.slots)].Unlock())
 					if c.slots == 1 {

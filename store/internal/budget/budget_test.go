@@ -102,8 +102,7 @@ func (p *pool) hang(n int, c Call) {
 	for range n {
 		p.start(statement{Call: c, takes: time.Hour})
 	}
-	time.Sleep(Patience)
-	synctest.Wait()
+	synctest.Sleep(Patience)
 }
 
 func TestQuietProcess(t *testing.T) {
@@ -168,7 +167,7 @@ func TestBusyProcessGetsTheConnectionsThatItUses(t *testing.T) {
 }
 
 func TestCallsBehindHangingCalls(t *testing.T) {
-	of := func(p Priority) statement { return statement{Call: Call{Priority: p}} }
+	of := func(p Priority) statement { return statement{Priority: p} }
 	bubble(t, "a dead connection delays one call, and never is the one that remains", func(t *testing.T, p *pool) {
 		p.hang(1, Call{})
 		assert.Equal(t, Patience, p.do(t.Context(), statement{}))
@@ -250,7 +249,7 @@ func TestCallsThatSucceedInACommitStallEarnNoConnection(t *testing.T) {
 	}
 	bubble(t, "many reads", func(t *testing.T, p *pool) {
 		p.hang(6, Call{})
-		p.quiet(time.Minute, statement{Call: Call{Read: true}})
+		p.quiet(time.Minute, statement{Read: true})
 		assert.Equal(t, 3, p.read(&p.logins))
 	})
 	bubble(t, "releases that wait for the rows of hanging commits", func(t *testing.T, p *pool) {
@@ -262,7 +261,7 @@ func TestCallsThatSucceedInACommitStallEarnNoConnection(t *testing.T) {
 }
 
 func TestReadsAndAcquisitionsTakeTurns(t *testing.T) {
-	read := statement{Call: Call{Read: true}, takes: time.Millisecond}
+	read := statement{Read: true, takes: time.Millisecond}
 	acquisition := statement{claims: 1, takes: time.Millisecond}
 	bubble(t, "an acquisition waits for the running read and one more", func(t *testing.T, p *pool) {
 		for range 100 {

@@ -81,8 +81,7 @@ func TestNoCheckReturnsWhileDeadConnectionsAreInThePool(t *testing.T) {
 		})
 		began := time.Now()
 		defer m.Watch()()
-		time.Sleep(minOverdue)
-		synctest.Wait() // until the overdue call has started a check
+		synctest.Sleep(minOverdue) // until the overdue call has started a check
 		m.Check(began)
 		assert.True(t, taken.Load())
 		m.Stop()

@@ -208,7 +208,7 @@ func TestHostIsLeftSoonAfterAnotherCanCommit(t *testing.T) {
 			for host, b := range broken {
 				c.set(host, b)
 			}
-			failover := time.Now().Add(time.Duration(rng.Int64N(int64(40*time.Second))) >> (i % 8))
+			failover := time.Now().Add(rng.N(40*time.Second) >> (i % 8))
 			time.AfterFunc(time.Until(failover), func() { c.set(2, after) })
 			call(route, time.Hour)
 			require.WithinRange(t, time.Now(), failover, failover.Add(3*overdueAfter), "case %d", i)

@@ -176,7 +176,7 @@ func (s *scan) act(now *situation) {
 	case wait:
 	case describe:
 		for _, host := range v.hosts {
-			p := &probe{report: report{stage: dialing}, test: make(chan bool, 1)}
+			p := &probe{stage: dialing, test: make(chan bool, 1)}
 			s.probes[host] = p
 			l.goroutines.Go(func() { s.examine(host, p) })
 		}

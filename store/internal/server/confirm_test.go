@@ -48,7 +48,7 @@ func TestConfirm(t *testing.T) {
 		"two primaries after a split":  {nodes: []node{shows("a", "A", false, late, late), shows("b", "B", false, late, late)}, err: "none of the replicas is a standby: name"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			g := New(Primary{Words: Words{Replica: "standby", Naming: "name each node"}})
+			g := New(Primary{Replica: "standby", Naming: "name each node"})
 			for _, n := range tt.nodes {
 				g.replicas = append(g.replicas, Replica{Node: n, Address: n.address})
 			}

@@ -86,7 +86,7 @@ func TestDoctorBlamesAHostOnlyWithProof(t *testing.T) {
 
 func TestDoctorWarnsIfTwoGroupsOfNodesCanCommit(t *testing.T) {
 	remedy := func(syncStandbys, followers int, listed ...fakeHost) string {
-		inUse := Identity{Node: hosts.Node{Followers: followers}, SyncStandbys: syncStandbys}
+		inUse := Identity{Followers: followers, SyncStandbys: syncStandbys}
 		return diagnoseQuorumSize(inUse, examineFakes(t, listed...))[0].Remedy
 	}
 	require.Empty(t, remedy(1, 2))

@@ -110,8 +110,7 @@ func TestOnlyIdleSessionsAreClosedAfterAWhile(t *testing.T) {
 		busy := take(t, o)
 		o.put(take(t, o), worked)
 		assert.EqualValues(t, 2, server.open.Load())
-		time.Sleep(dial.MaxIdle)
-		synctest.Wait()
+		synctest.Sleep(dial.MaxIdle)
 		assert.EqualValues(t, 1, server.open.Load())
 		time.Sleep(dial.MaxIdle)
 		require.NoError(t, busy.conn.PingContext(t.Context()))
@@ -211,8 +210,7 @@ func TestEachSessionIsClosedWhenItHasBeenIdleLongEnough(t *testing.T) {
 		for _, ping := range slices.Backward(pings) {
 			ping(t.Context()) // a ping is not a use
 		}
-		time.Sleep(dial.MaxIdle - time.Minute)
-		synctest.Wait()
+		synctest.Sleep(dial.MaxIdle - time.Minute)
 		assert.Zero(t, server.open.Load())
 	})
 }
@@ -247,14 +245,12 @@ func TestKeptSessionIsPingedIfTheServerWouldEndIt(t *testing.T) {
 
 			for range ttl / dial.MaxIdle {
 				server.pings.Store(0)
-				time.Sleep(dial.MaxIdle)
-				synctest.Wait()
+				synctest.Sleep(dial.MaxIdle)
 				require.Equal(t, pings, server.pings.Load())
 				require.EqualValues(t, 1, server.open.Load())
 			}
 
-			time.Sleep(dial.MaxIdle)
-			synctest.Wait()
+			synctest.Sleep(dial.MaxIdle)
 			assert.Zero(t, server.open.Load(), "the lease has expired")
 			assert.EqualValues(t, 1, server.logins.Load())
 		})

@@ -59,8 +59,7 @@ func (r *rig) with(f func()) {
 // readsIn returns the reads of the next d.
 func (r *rig) readsIn(d time.Duration) (reads [][]string) {
 	r.with(func() { r.reads = nil })
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 	r.with(func() { reads = r.reads })
 	return reads
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	"github.com/aaravsoft/leasehold/mutex/tune"
@@ -31,7 +30,7 @@ var losses = map[string]func(*rig){
 }
 
 func newDaemon() *fakeProcess {
-	return &fakeProcess{Process: procgroup.Process{PID: 7, Name: "server", Daemon: true}, runs: time.Hour}
+	return &fakeProcess{PID: 7, Name: "server", Daemon: true, runs: time.Hour}
 }
 
 func TestLeftovers(t *testing.T) {
@@ -91,7 +90,7 @@ func TestOnlyTheDeadAreCalledKilled(t *testing.T) {
 		for who, hidden := range map[string]bool{"another user's": false, "a hidden": true} {
 			withRig(t, who+" process, and "+name, func(t *testing.T, r *rig) {
 				lose(r)
-				root := &fakeProcess{Process: procgroup.Process{PID: 7, Name: "backup", Foreign: true}, runs: time.Minute, hidden: hidden}
+				root := &fakeProcess{PID: 7, Name: "backup", Foreign: true, runs: time.Minute, hidden: hidden}
 				require.ErrorIs(t, r.runWith(&fakeProcess{runs: time.Hour, deaf: true}, root), ErrLost)
 				said := r.said.String()
 				assert.Equal(t, !hidden, strings.Contains(said, "cannot be stopped if the lock is lost: backup (pid 7)"), said)
@@ -116,7 +115,7 @@ func TestSlowKill(t *testing.T) {
 		return r.said.String()
 	}
 	withRig(t, "names a process that is still listed", func(t *testing.T, r *rig) {
-		said := kill(r, &fakeProcess{Process: procgroup.Process{PID: 7, Name: "backup"}, runs: time.Hour, deaf: true})
+		said := kill(r, &fakeProcess{PID: 7, Name: "backup", runs: time.Hour, deaf: true})
 		assert.Contains(t, said, "it still runs: backup (pid 7)")
 		assert.Contains(t, said, "has ended, 5s late")
 	})
@@ -191,7 +190,7 @@ func TestWarning(t *testing.T) {
 	})
 	t.Run("TERM comes after a failed renewal, not after a late one", func(t *testing.T) {
 		for _, ttl := range []time.Duration{200 * time.Millisecond, time.Second, 10 * time.Second, 30 * time.Second, 24 * time.Hour} {
-			term, _ := (&runner{Job: Job{TTL: ttl, Grace: ttl}}).leads()
+			term, _ := (&runner{TTL: ttl, Grace: ttl}).leads()
 			assert.Positive(t, term)
 			// Renewals come at most 1.1 R apart.
 			assert.Less(t, term, ttl-limits.DefaultMargin(ttl)-limits.DefaultRenew(ttl)*11/10, "%v", ttl)

@@ -69,8 +69,7 @@ func startFleet(ctx context.Context, t *testing.T, work task) *fleet {
 
 // activeAfter advances the fake clock, and returns how many partitions have a worker.
 func (f *fleet) activeAfter(d time.Duration) int {
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 	return int(f.active.Load())
 }
 
