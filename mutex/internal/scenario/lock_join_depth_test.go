@@ -133,6 +133,13 @@ func TestJoinHasTheValuesOfALockThatItsParentLacks(t *testing.T) {
 		assert.Equal(t, "the lock's", joinNames(ctx, t, c, []string{"b"}, WithParent(parent)).Context().Value(key))
 	})
 
+	bubble(t, "the parent has joined another lock", func(t *testing.T) {
+		c := newRig(t).healthy(Config{})
+		ctx := lockWithValue(t, c, "b")
+		parent := joinEach(context.Background(), t, c, []string{"x", "x"})
+		assert.Equal(t, "the lock's", joinNames(ctx, t, c, []string{"b"}, WithParent(parent)).Context().Value(key))
+	})
+
 	bubble(t, "only a later name of a LockAll has the value", func(t *testing.T) {
 		c := newRig(t).healthy(Config{})
 		all := joinNames(lockWithValue(t, c, "b"), t, c, []string{"a", "b", "c"}, WithParent(context.Background()))
