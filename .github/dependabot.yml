@@ -13,6 +13,7 @@ updates:
         patterns: ["*"]
     ignore:
       - dependency-name: github.com/aaravsoft/leasehold # tools/release/pin sets this version
+      - dependency-name: modernc.org/libc # see "Dependencies" in ARCHITECTURE.md
   - package-ecosystem: gomod
     directories: [/tools, /tools/release]
     schedule:

@@ -17,6 +17,7 @@ jobs:
       - uses: actions/setup-go@v7
         with:
           go-version: 1.27.x
+          check-latest: true # tools/release/go.mod needs a recent patch
       - run: sudo apt-get update && sudo apt-get install -y postgresql pgbouncer mariadb-server galera-4 rsync
       - run: .ci/run
   newest-go: # The other jobs name a version of Go, and this one notices a later one.

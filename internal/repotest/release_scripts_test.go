@@ -37,7 +37,7 @@ func scratchTree(t *testing.T, files map[string]string) func(script string) (str
 func TestLicensesOfAllLinkedCodeArePrinted(t *testing.T) {
 	shell := scratchTree(t, map[string]string{
 		"licenses":                   read(t, "tools/release/licenses"),
-		"go.mod":                     "module app\ngo 1.26\nrequire example.com/lib v1.0.0\nreplace example.com/lib => \"./my lib\"\n",
+		"go.mod":                     "module app\ngo 1.27\nrequire example.com/lib v1.0.0\nreplace example.com/lib => \"./my lib\"\n",
 		"main.go":                    "package main\nimport _ \"example.com/lib/copied/used\"\n",
 		"my lib/go.mod":              "module example.com/lib\n",
 		"my lib/LICENSE.txt":         "the module's terms",
