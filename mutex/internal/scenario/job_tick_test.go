@@ -269,7 +269,12 @@ func TestTickIsSkippedInSilenceOnlyWithProof(t *testing.T) {
 		g := mustLock(t, r.client(Config{}), "job")
 		r.sleepUntil(10 * time.Second)
 		var start sync.WaitGroup
-		start.Go(func() { assert.True(t, startHourly(t, r.client(Config{}), WithWait(time.Minute))) })
+		start.Go(func() {
+			// The job takes a second. Otherwise it could begin and end between the Unlock and the TryLock below.
+			ran, err := r.client(Config{}).OncePerTick(t.Context(), "job", everyHour, works(time.Second, nil), WithWait(time.Minute))
+			assert.NoError(t, err)
+			assert.True(t, ran)
+		})
 
 		r.sleepUntil(20 * time.Second)
 		require.NoError(t, g.Unlock())
