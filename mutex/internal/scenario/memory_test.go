@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -20,28 +21,45 @@ import (
 	"github.com/aaravsoft/leasehold/store/memory"
 )
 
+// heapInUse returns the size of the reachable objects.
+func heapInUse() int64 {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}
+
 func TestHeldLockNeedsLittleMemory(t *testing.T) {
-	used := func() int64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
-	locks, err := mutex.New(memory.New(), mutex.Config{TTL: time.Hour, Logger: slog.New(slog.DiscardHandler)})
-	require.NoError(t, err)
-	guards := make([]*mutex.Guard, 2000)
-	before := used()
-	for i := range guards {
-		guards[i], err = locks.Lock(t.Context(), strconv.Itoa(i))
+	procs := runtime.GOMAXPROCS(1) // each further thread would add the runtime's caches to the heap
+	defer runtime.GOMAXPROCS(procs)
+
+	synctest.Test(t, func(t *testing.T) {
+		locks, err := mutex.New(memory.New(), mutex.Config{
+			TTL:      time.Hour,
+			Instance: "web:1", // the length of the default depends on the machine
+			Logger:   slog.New(slog.DiscardHandler),
+		})
 		require.NoError(t, err)
-	}
-	each := (used() - before) / int64(len(guards))
-	t.Logf("%d bytes for each lock, with its row", each)
-	assert.Less(t, each, int64(5000))
-	for _, g := range guards {
-		require.NoError(t, g.Unlock())
-	}
-	require.NoError(t, locks.Close(t.Context()))
+		guards := make([]*mutex.Guard, 2000)
+		before := heapInUse()
+		for i := range guards {
+			guards[i], err = locks.Lock(t.Context(), strconv.Itoa(i))
+			require.NoError(t, err)
+		}
+
+		// The runtime may keep a stopped timer until it is due, and the timer of a request's deadline keeps that request
+		// reachable. This adds up to 250 bytes for each lock, by chance, so wait until those deadlines have passed.
+		synctest.Sleep(time.Minute)
+
+		each := (heapInUse() - before) / int64(len(guards))
+		t.Logf("%d bytes for each lock, with its row", each)
+		assert.Less(t, each, int64(4850))
+
+		for _, g := range guards {
+			require.NoError(t, g.Unlock())
+		}
+		require.NoError(t, locks.Close(t.Context()))
+	})
 }
 
 func TestFreeNameNeedsFewAllocations(t *testing.T) {
