@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"sync"
 	"testing"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 	. "github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
@@ -177,14 +177,9 @@ func (p randomProcess) start(t *testing.T, c *Client, ledger *tickLedger) {
 // TestRandomStartsRunEachTickOnce lets processes start late, early and twice, and crash, freeze or lose the database at any
 // request. No tick may run twice, and no tick with a healthy start may be lost without an error.
 func TestRandomStartsRunEachTickOnce(t *testing.T) {
-	seeds := 15
-	if os.Getenv("LEASEHOLD_LONG_TESTS") != "" {
-		seeds = 500
-	}
-
 	var total randomOutcome
-	for seed := range seeds {
-		bubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) { runRandomTicks(t, uint64(seed), &total) })
+	for seed := range pace.ExhaustiveOrQuick[uint64](500, 15) {
+		bubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) { runRandomTicks(t, seed, &total) })
 	}
 	t.Logf("%+v", total)
 	assert.Greater(t, total.ran, 4*total.lost)
