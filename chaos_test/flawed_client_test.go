@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aaravsoft/leasehold/chaos_test/history"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/history"
 	"github.com/aaravsoft/leasehold/internal/protocol/call"
 	"github.com/aaravsoft/leasehold/store"
 )

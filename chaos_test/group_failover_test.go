@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aaravsoft/leasehold/chaos_test/check"
-	"github.com/aaravsoft/leasehold/chaos_test/history"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/check"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/history"
 	"github.com/aaravsoft/leasehold/internal/testkit/pace"
 )
 

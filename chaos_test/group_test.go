@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aaravsoft/leasehold/chaos_test/check"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/check"
 	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
 	"github.com/aaravsoft/leasehold/store"
 )

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aaravsoft/leasehold/chaos_test/history"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/history"
 	"github.com/aaravsoft/leasehold/internal/testkit/callpath"
 	"github.com/aaravsoft/leasehold/store"
 )

@@ -13,8 +13,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aaravsoft/leasehold/chaos_test/check"
-	"github.com/aaravsoft/leasehold/chaos_test/history"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/check"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/history"
 )
 
 // Sizes, in pixels.

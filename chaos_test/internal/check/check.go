@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aaravsoft/leasehold/chaos_test/history"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/history"
 )
 
 // Violation is a broken promise.

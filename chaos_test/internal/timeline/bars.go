@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aaravsoft/leasehold/chaos_test/check"
-	"github.com/aaravsoft/leasehold/chaos_test/history"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/check"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/history"
 )
 
 // call is one call of Lock and its events.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/aaravsoft/leasehold/chaos_test/history"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/history"
 	"github.com/aaravsoft/leasehold/internal/protocol/handle"
 )
 

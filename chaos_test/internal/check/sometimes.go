@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aaravsoft/leasehold/chaos_test/history"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/history"
 )
 
 // These events can occur only with some stores. Kept needs next-waiter rows, and Passed needs handoffs.

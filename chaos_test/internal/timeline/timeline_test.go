@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/aaravsoft/leasehold/chaos_test/check"
-	"github.com/aaravsoft/leasehold/chaos_test/history"
-	"github.com/aaravsoft/leasehold/chaos_test/timeline"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/check"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/history"
+	"github.com/aaravsoft/leasehold/chaos_test/internal/timeline"
 )
 
 func TestPage(t *testing.T) {
