@@ -7,9 +7,8 @@
 // # Source code
 //
 // The function [run] is the whole program. main only calls it with the arguments and streams of the process, so tests can
-// call it too. Each subcommand is in a file of the same name, except that check is in history.go, and extend and release
-// are in handle.go. root.go and store.go have what the subcommands share, and exit.go maps errors to exit codes and
-// messages.
+// call it too. Each subcommand is in a file of the same name, except that extend and release are in handle.go.
+// root.go and store.go have what the subcommands share, and exit.go maps errors to exit codes and messages.
 //
 // The packages in the internal directory are:
 //

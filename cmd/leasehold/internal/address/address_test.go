@@ -1,7 +1,6 @@
 package address
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -61,26 +60,4 @@ func TestLoginHintNamesALineEnd(t *testing.T) {
 func TestLoginHintNamesPgpass(t *testing.T) {
 	s := New(new(pflag.FlagSet), environ.List{StoreVar + "=postgres://app@host/orders"}, t.Errorf)
 	assert.Contains(t, s.LoginHint(), "a line of .pgpass")
-}
-
-func TestEarlierFile(t *testing.T) {
-	for _, test := range []struct {
-		goos string
-		env  environ.List
-		want string // empty: none
-	}{
-		{"linux", environ.List{"HOME=/h"}, "/h/.local/state/leasehold/leases.db"},
-		{"linux", environ.List{"HOME=/h", "XDG_STATE_HOME=/s"}, "/s/leasehold/leases.db"},
-		{"linux", environ.List{"XDG_STATE_HOME=/s"}, "/s/leasehold/leases.db"},
-		{"linux", environ.List{"HOME=/h", "XDG_STATE_HOME=s"}, "/h/.local/state/leasehold/leases.db"},
-		{"linux", environ.List{"HOME=/h", "XDG_STATE_HOME="}, "/h/.local/state/leasehold/leases.db"},
-		{"linux", environ.List{"HOME="}, ""},
-		{"linux", environ.List{"HOME=a"}, ""},
-		{"linux", nil, ""},
-		{"darwin", environ.List{"HOME=/h"}, "/h/Library/Application Support/leasehold/leases.db"},
-		{"darwin", nil, ""},
-		{"windows", environ.List{"HOME=/h"}, ""},
-	} {
-		assert.Equal(t, filepath.FromSlash(test.want), earlierFile(test.env, test.goos), "%v", test)
-	}
 }
