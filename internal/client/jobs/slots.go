@@ -78,6 +78,38 @@ func (s Slots) FirstOpen(n int) string {
 // FirstPaused returns the row of the first slot beyond the first n that is paused.
 func (s Slots) FirstPaused(n int) (store.Lease, bool) { return s.first(n, IsPause) }
 
+// PartlyPaused reports whether some slots are paused, and others are not. If so, it returns the row of the first slot that
+// is paused, and the name of the first that is not. first is the row of the first slot, or the zero Lease.
+func (s Slots) PartlyPaused(first store.Lease) (paused store.Lease, open string, partly bool) {
+	rows := map[string]store.Lease{s.job: first}
+	for _, row := range s.Rows {
+		rows[row.Name] = row
+	}
+	return partlyPaused(s.job, s.Count, rows, IsPause)
+}
+
+// partlyPaused is [Slots.PartlyPaused] for any evidence of a pause, such as a lock's row or its history. The job has count
+// slots, and any further ones that are in byName.
+func partlyPaused[T any](job string, count int, byName map[string]T, isPaused func(T) bool) (paused T, open string, _ bool) {
+	names := slices.Concat(slotNames(job, count), slices.Collect(maps.Keys(byName)))
+	slices.SortFunc(names, func(a, b string) int { return slotname.Number(job, a) - slotname.Number(job, b) })
+
+	firstPaused := slices.IndexFunc(names, func(name string) bool { return isPaused(byName[name]) })
+	firstOpen := slices.IndexFunc(names, func(name string) bool { return !isPaused(byName[name]) })
+	if firstPaused < 0 || firstOpen < 0 {
+		return paused, "", false
+	}
+	return byName[names[firstPaused]], names[firstOpen], true
+}
+
+// slotNames returns the lock names of the first count slots of a job.
+func slotNames(job string, count int) (names []string) {
+	for number := 1; number <= count; number++ {
+		names = append(names, slotname.Semaphore(job, number))
+	}
+	return names
+}
+
 func (s Slots) first(n int, wanted func(store.Lease) bool) (store.Lease, bool) {
 	for _, row := range s.Rows {
 		if slotname.Number(s.job, row.Name) > n && wanted(row) {

@@ -44,3 +44,14 @@ BEGAN                      BY   TOOK  OUTCOME
 
 	assert.Equal(t, tick.UTC(), NewRunRow(runs[1]).Tick)
 }
+
+func TestLastRunsSayThatAJobIsPartlyPaused(t *testing.T) {
+	run := jobs.Run{Outcome: jobs.Succeeded}
+	assert.Equal(t, `NAME    LAST SUCCESS  LAST RUN  OUTCOME
+report  0s ago        0s ago    succeeded
+sync    0s ago        0s ago    succeeded; partly paused
+`, LastRuns([]jobs.Job{
+		{Name: "report", History: jobs.History{run}, Current: run},
+		{Name: "sync", History: jobs.History{run}, Current: run, OpenSlot: "sync (2)"},
+	}, 0))
+}
