@@ -83,7 +83,7 @@ func TestJobsInChromium(t *testing.T) {
 
 	t.Log("the pauses of all slots are one mark in the history")
 	b.picture("slots-paused")
-	b.await(`$$(".runs span").map(e => e.className) == "succeeded,succeeded,failed,paused"`)
+	b.await(`$$(".runs span").map(e => e.title) == "succeeded,succeeded,failed,paused"`)
 }
 
 func TestOldRowsAreMarkedInChromium(t *testing.T) {

@@ -196,7 +196,7 @@ func TestPictures(t *testing.T) {
 	}
 	server, show := stage(t, "orders, production", s)
 	shoot := func(name, ready string, height int) {
-		for _, width := range []int{375, 1400} {
+		for _, width := range []int{320, 390, 1400} {
 			for _, scheme := range []string{"light", "dark"} {
 				b.emulate(width, height, scheme)
 				b.await(ready)
@@ -208,7 +208,8 @@ func TestPictures(t *testing.T) {
 	b.open(server.URL + "/admin/locks")
 	shoot("locks", "true", 690)
 	show(weekOfJobs(t))
-	shoot("jobs", `!!$("#jobs")`, 925)
+	shoot("jobs", `!!$("#jobs")`, 1045)
+	shoot("history", `$("details").open = true, $("#jobs").scrollIntoView(), true`, 925)
 	show(scene{leases: s.leases, err: &store.UnavailableError{Op: "list", Err: errors.New("connection refused")}})
 	shoot("outage", `$("#problem").innerText != ""`, 690)
 	shoot("outage-scrolled", `scrollTo(0, 300), true`, 400)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http/httptest"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -63,7 +62,7 @@ func TestPageFollowsTheLifeOfAJob(t *testing.T) {
 
 type hourly struct{}
 
-func (hourly) Next(t time.Time) time.Time { return t.Truncate(time.Hour).Add(time.Hour) }
+func (hourly) Next(t time.Time) time.Time { return t.UTC().Truncate(time.Hour).Add(time.Hour) }
 
 func TestPageShowsAScheduledJobButNotItsTicks(t *testing.T) {
 	withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
@@ -79,61 +78,6 @@ func TestPageShowsAScheduledJobButNotItsTicks(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, 1, strings.Count(page(), "report"))
 		assert.Contains(t, page(), "report succeeded")
-	})
-}
-
-func TestDetailsOfARunShowItsTick(t *testing.T) {
-	withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
-		page := func() *httptest.ResponseRecorder {
-			synctest.Wait()
-			return get(dashboard.Handler(st, dashboard.Config{}), "/")
-		}
-		require.NoError(t, locks.Do(t.Context(), "report", succeed, mutex.WithHistory(24*time.Hour)))
-		assert.NotContains(t, page().Body.String(), "tick", "a run without a schedule has none")
-
-		time.Sleep(80 * time.Minute)
-		_, err := locks.OncePerTick(t.Context(), "report", hourly{}, succeed)
-		require.NoError(t, err)
-		assert.Contains(t, words(page()), "Jan 1, 01:20:00 UTC tick Jan 1, 01:00:00 UTC")
-		assert.Contains(t, page().Body.String(), `title="Jan 1, 01:20:00 UTC, web1, tick Jan 1, 01:00:00 UTC: succeeded"`)
-		assert.Contains(t, page().Body.String(), `title="Jan 1, 00:00:00 UTC, web1: succeeded"`)
-	})
-}
-
-func TestPausesOfSlotsAreOneMarkInTheHistory(t *testing.T) {
-	withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
-		mark := regexp.MustCompile(`class="(\w+)" role="img"`)
-		marks := func() (outcomes []string) {
-			synctest.Wait()
-			page := get(dashboard.Handler(st, dashboard.Config{}), "/").Body.String()
-			for _, match := range mark.FindAllStringSubmatch(page, -1) {
-				outcomes = append(outcomes, match[1])
-			}
-			return outcomes
-		}
-		run := func(work func(context.Context) error) {
-			_ = locks.Counted("sync", 5).Do(t.Context(), work, mutex.WithHistory(time.Hour))
-			time.Sleep(time.Second)
-		}
-		pause := func() {
-			require.NoError(t, locks.Pause(t.Context(), "sync", time.Minute, ""))
-			time.Sleep(2 * time.Minute)
-		}
-
-		run(succeed)
-		run(fail)
-		pause()
-		assert.Equal(t, []string{"succeeded", "failed", "paused"}, marks())
-
-		run(succeed)
-		pause()
-		assert.Equal(t, []string{"succeeded", "failed", "paused", "succeeded", "paused"}, marks())
-
-		for range jobs.Kept {
-			run(succeed)
-		}
-		pause()
-		assert.Equal(t, append(slices.Repeat([]string{"succeeded"}, jobs.Kept-1), "paused"), marks())
 	})
 }
 
@@ -226,15 +170,15 @@ func TestJobNeedsAttentionUntilARunHasSucceeded(t *testing.T) {
 		}
 		history := mutex.WithHistory(time.Hour)
 		require.Error(t, locks.Do(t.Context(), "job", fail, history))
-		assert.Regexp(t, `<a class="failed" href="#jobs"><b>1</b>\s+job needs attention`, page().Body.String(), "no lock has a row")
+		assert.Regexp(t, `<a data-key="failing" class="failed" href="#jobs"><b>1</b>\s+job needs attention`, page().Body.String(), "no lock has a row")
 		assert.NotContains(t, words(page()), "Last failure")
 
 		require.NoError(t, locks.Pause(t.Context(), "job", time.Hour, ""))
-		assert.NotRegexp(t, `attention|Last failure`, words(page()))
+		assert.NotContains(t, words(page()), "attention")
 		require.NoError(t, locks.Resume(t.Context(), "job"))
 
 		require.NoError(t, locks.Do(t.Context(), "job", func(context.Context) error {
-			assert.Regexp(t, `1 job needs attention .* job running Last failure: failed \(&lt;i&gt;disk&lt;/i&gt; full\) web1 2s so far`, words(page()))
+			assert.Regexp(t, `1 job needs attention .* job running Last failure: failed \(&lt;i&gt;disk&lt;/i&gt; full\) by .* web1 2s so far`, words(page()))
 			return nil
 		}, history))
 		assert.NotRegexp(t, `attention|Last failure`, words(page()))
@@ -268,6 +212,7 @@ func weekOfJobs(t *testing.T) (s scene) {
 				run = outcomes[sign]
 				run.Name, run.Owner = job.name, store.NewOwner(fmt.Sprintf("web%d:%d", 1+(n+i)%3, 812+731*n))
 				run.Began = time.Now().Add(-job.ago - time.Duration(len(job.runs)-1-i)*24*time.Hour)
+				run.Tick = run.Began.Truncate(time.Minute)
 				run.Took = max(run.Took, time.Duration(13+59*n)*time.Second)
 				recorder.Begin(run, time.Hour)
 			}

@@ -34,7 +34,7 @@ type status struct {
 	jobs  []jobs.Job // most urgent first
 
 	Locks, Held, Awaited, Expiring, Broken count
-	Jobs, Failing, Paused                  count
+	Jobs, Failing, Paused, PartlyPaused    count
 }
 
 // count is a number of locks or jobs.
@@ -94,6 +94,7 @@ func judge(snap snapshot, prefix string) status {
 	s.Jobs = count{N: len(s.jobs), AtLeast: more}
 	s.Failing = countOf(s.jobs, more, jobs.Job.NeedsAttention)
 	s.Paused = countOf(s.jobs, more, jobs.Job.Paused)
+	s.PartlyPaused = countOf(s.jobs, more, jobs.Job.PartlyPaused)
 	return s
 }
 
@@ -150,7 +151,7 @@ func jobRank(job jobs.Job) int {
 	switch {
 	case job.NeedsAttention():
 		return 0
-	case job.Current.Outcome != jobs.Succeeded: // it is paused or running, for example
+	case job.Current.Outcome != jobs.Succeeded, job.PartlyPaused(): // it is paused or running, for example
 		return 1
 	}
 	return 2
