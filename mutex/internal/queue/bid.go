@@ -8,9 +8,9 @@ import (
 
 // Bid is an attempt to acquire one name of a [Set]. Each bid has its own owner ID, so two grants never share a row.
 type Bid struct {
-	Name    string
-	Claim   Claim
-	SetLine bool // the bid uses the next-waiter row of the whole set, instead of the row of its name
+	Name      string
+	Claim     Claim
+	SharedRow bool // the bid uses the next-waiter row that the whole set shares, instead of that of its name
 
 	// Waits and Waited describe the request in flight, as in [Step].
 	Waits  bool
@@ -145,10 +145,10 @@ func (s *Set) unassign(b *Bid) {
 }
 
 // ask adds the request for b to the plan. since is when the process began to wait. c is nil for the waiting bid (see
-// [line]): that bid is usually refused, so a caller that relied on it could lose a free name to a later caller.
+// [waiting]): that bid is usually refused, so a caller that relied on it could lose a free name to a later caller.
 func (s *Set) ask(now, since time.Time, b *Bid, c *Caller, p *Plan) {
 	b.sent = now
-	b.Waits = b == s.line.bid
+	b.Waits = b == s.waiting.bid
 	b.Waited = now.Sub(since)
 	b.asker = cmp.Or(c, s.First())
 	b.left = time.Time{}

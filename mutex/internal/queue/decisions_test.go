@@ -286,7 +286,7 @@ func TestPause(t *testing.T) {
 		q.Released(now)
 		return q.poll.askAt.Sub(now)
 	}
-	require.Zero(t, released(start), "a single hand-over is immediate")
+	require.Zero(t, released(start), "a single release causes no pause")
 	require.Zero(t, released(at(999*time.Millisecond)))
 	require.Equal(t, 60*time.Millisecond, released(at(1200*time.Millisecond)), "5 % of the run")
 	require.Zero(t, released(at(2200*time.Millisecond)), "after the pause, the time starts anew")

@@ -121,7 +121,7 @@ func TestOnlyTheNextWaiterOfABusySetTakesSeveralNamesAtOnce(t *testing.T) {
 		s.hold = test.hold
 		s.released = start
 		s.search = search{free: names, contended: true}
-		s.line.isNext = !test.behind
+		s.waiting.isNext = !test.behind
 		if test.failing {
 			s.failures = 1
 		}

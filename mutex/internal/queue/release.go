@@ -18,7 +18,7 @@ func (w reacquireWindow) isOpen() bool { return !w.since.IsZero() }
 const maxWindow = 120 * time.Millisecond
 
 // maxWindowIdle is how long the reacquireWindow of a [Queue] stays open without a caller, which is enough for a loop to
-// lock again. A later caller is a new request. With the process's old place in line, it would displace the next waiter,
+// lock again. A later caller is a new request. With the process's old waiting time, it would displace the next waiter,
 // which would then pause while the name is free.
 const maxWindowIdle = 5 * time.Millisecond
 

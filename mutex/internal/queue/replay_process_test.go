@@ -347,7 +347,7 @@ func (q *setQueue) survey() {
 func (q *setQueue) ask(b *queue.Bid) {
 	owner, found := q.owners[b]
 	if !found {
-		if owner = q.claim(b.Name); b.SetLine {
+		if owner = q.claim(b.Name); b.SharedRow {
 			owner.Line = "set of " + q.all[0]
 		}
 		q.owners[b] = owner

@@ -121,7 +121,7 @@ func (w *setWorld) next() {
 		w.check(len(w.responses) <= len(w.set.names)+1, "one request for each name, and one survey")
 		w.next()
 	}
-	w.check(w.set.leaving == nil || w.set.leaving != w.set.line.bid, "no cleanup is awaited for the waiting bid")
+	w.check(w.set.leaving == nil || w.set.leaving != w.set.waiting.bid, "no cleanup is awaited for the waiting bid")
 	w.check(w.set.flight.count()+1 >= len(w.set.bids), "each request is counted once")
 	w.check(w.plan.At.IsZero() || w.plan.At.After(w.now), "a timer is set for the future")
 	w.check(len(w.waiting) == 0 || len(w.responses) > 0 || !w.plan.At.IsZero() || w.set.Full(), "a waiting caller is not forgotten")

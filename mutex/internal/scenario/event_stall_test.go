@@ -34,7 +34,7 @@ func newWatched(t *testing.T) *watched {
 	w.store = w.distant(0)
 	cfg := Config{Tracer: w, NoBreaker: true}
 	cfg.Logger, w.lines = logged()
-	w.locks = w.on(passing{w.store}, cfg)
+	w.locks = w.on(withHandoffs{w.store}, cfg)
 
 	var err error
 	w.handle, err = w.locks.Detach(mustLock(t, w.locks, "detached"), time.Hour)
@@ -42,10 +42,10 @@ func newWatched(t *testing.T) *watched {
 	return w
 }
 
-// passing lets a distant store support handles.
-type passing struct{ *distant }
+// withHandoffs lets a distant store support handles.
+type withHandoffs struct{ *distant }
 
-func (passing) Passes(store.Store) bool { return true }
+func (withHandoffs) Passes(store.Store) bool { return true }
 
 func (w *watched) StandbyStart(ctx context.Context, _ string) context.Context { return ctx }
 

@@ -119,7 +119,7 @@ func (w *world) acquire(claim store.Claim) (store.Lease, error) {
 	ctx, next := context.Background(), w.nextWaiters[claim.Place()]
 	if next.owner == claim.Owner && time.Now().Before(next.until) {
 		skips := claim
-		skips.Line, skips.Waits = "no line", false
+		skips.Line, skips.Waits = "no next waiter", false
 		if lease, err := w.mem.Acquire(ctx, skips); err == nil {
 			w.leftBehind++
 			return lease, nil

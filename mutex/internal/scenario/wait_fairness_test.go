@@ -50,7 +50,7 @@ func shares(grants []grant, processes int) []int {
 	return n
 }
 
-// gaps returns the sorted times for which the lock was free while it passed from one process to another.
+// gaps returns the sorted times for which the lock was free while it moved from one process to another.
 func gaps(grants []grant) (all []time.Duration) {
 	for i := 1; i < len(grants); i++ {
 		if grants[i].process != grants[i-1].process {
