@@ -13,8 +13,8 @@ type operations struct {
 	inserts          *sqlpool.Operation[store.Claim, claimResult]
 	insertsAfterWait *sqlpool.Operation[store.Claim, claimResult]
 	handoffs         *sqlpool.Operation[store.Claim, claimResult]
-	nextWaiters      *sqlpool.Operation[lineUpdate, resultRow]
-	pollTimes        *sqlpool.Operation[lineUpdate, resultRow]
+	nextWaiters      *sqlpool.Operation[nextWaiterUpdate, resultRow]
+	pollTimes        *sqlpool.Operation[nextWaiterUpdate, resultRow]
 	releases         *sqlpool.Operation[store.Claim, deletion]
 	finishes         *sqlpool.Operation[store.Claim, resultRow]
 }
@@ -31,8 +31,8 @@ func newOperations(p *pool, sql *statements) operations {
 	o.handoffs = newOperation(p, "acquire", budget.Releasing, claim, sql.handoffOne, handoffMany)
 
 	const wait = "wait in line"
-	o.nextWaiters = newOperation(p, wait, budget.Ordinary, lineUpdate.claim, sql.setNextWaiterOne, setNextWaiterMany)
-	o.pollTimes = newOperation(p, wait, budget.Ordinary, lineUpdate.claim, sql.schedulePollOne, schedulePollMany)
+	o.nextWaiters = newOperation(p, wait, budget.Ordinary, nextWaiterUpdate.claim, sql.setNextWaiterOne, setNextWaiterMany)
+	o.pollTimes = newOperation(p, wait, budget.Ordinary, nextWaiterUpdate.claim, sql.schedulePollOne, schedulePollMany)
 
 	o.releases = newOperation(p, "release", budget.Releasing, claim, sql.releaseOne, releaseMany)
 	o.finishes = newOperation(p, "finish", budget.Releasing, claim, sql.finishOne, finishMany)

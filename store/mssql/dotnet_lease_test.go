@@ -52,7 +52,7 @@ func TestPortedLeaseOwnership(t *testing.T) {
 		require.NoError(t, a.TryRelease(ctx))
 		_, err := st.Get(ctx, "job")
 		require.ErrorIs(t, err, store.ErrNotFound)
-		require.NoError(t, a.TryAcquire(ctx), "b has asked first, but has no place in a line")
+		require.NoError(t, a.TryAcquire(ctx), "b has asked first, but has no next-waiter row")
 	})
 	onDotNetTable(t, "a stale owner cannot touch its successor's row", func(t *testing.T, sim *mssqlsim.Server, _ *mssql.Store, a, b *lease.Lease) {
 		ctx := t.Context()

@@ -39,7 +39,7 @@ func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[store.Lease, 
 	return inspect.List(ctx, prefix, s.allRows)
 }
 
-// NextInLine implements [store.LineInspector].
+// NextInLine implements [store.LineInspector]. It returns the live next-waiter rows of the given names.
 func (s *Store) NextInLine(ctx context.Context, names []string) (map[string]store.Lease, error) {
 	return inspect.NextInLine(ctx, names, s.allRows)
 }
@@ -274,12 +274,12 @@ func (s *Store) Survey(ctx context.Context, names []string) (store.Survey, error
 // function spell converts each name to the form in which it is sent.
 func encodeNames(names []string, spell func(string) string) any {
 	type entry struct {
-		Name      string `json:"n"`
-		WaiterRow string `json:"p"`
+		Name       string `json:"n"`
+		NextWaiter string `json:"p"`
 	}
 	list := make([]entry, len(names))
 	for i, name := range names {
-		list[i] = entry{Name: spell(name), WaiterRow: spell(store.Place(name))}
+		list[i] = entry{Name: spell(name), NextWaiter: spell(store.Place(name))}
 	}
 	text, _ := json.Marshal(list) // strings can always be encoded
 	return nvarchar(string(text))

@@ -26,8 +26,8 @@ import (
 	"github.com/aaravsoft/leasehold/store/mssql"
 )
 
-// inLine returns a store on which one claim holds "job", and another one is next.
-func inLine(t *testing.T, sim *mssqlsim.Server) (st *mssql.Store, holder, next store.Claim) {
+// withNextWaiter returns a store on which one claim holds "job", and another one is next.
+func withNextWaiter(t *testing.T, sim *mssqlsim.Server) (st *mssql.Store, holder, next store.Claim) {
 	st, holder, next = ready(t, sim), claim("job", time.Minute), waiter(time.Second)
 	grant(t, st, holder)
 	require.True(t, refused(t, st, next).Next)
@@ -38,7 +38,7 @@ func inLine(t *testing.T, sim *mssqlsim.Server) (st *mssql.Store, holder, next s
 func TestTheTurnOfTheNextClaim(t *testing.T) {
 	bubble(t, "takes one round trip and one commit", func(t *testing.T) {
 		sim := server(t)
-		st, holder, next := inLine(t, sim)
+		st, holder, next := withNextWaiter(t, sim)
 		require.NoError(t, release(t, st, holder).Err)
 		assert.True(t, refused(t, st, store.Claim{Name: "job", Owner: "late/1", TTL: time.Minute, Waited: time.Millisecond}).Reserved)
 		before := sim.Node.Work()
@@ -50,7 +50,7 @@ func TestTheTurnOfTheNextClaim(t *testing.T) {
 
 	bubble(t, "is not lost to a next-waiter row that cannot be deleted", func(t *testing.T) {
 		sim := server(t)
-		st, holder, next := inLine(t, sim)
+		st, holder, next := withNextWaiter(t, sim)
 		require.NoError(t, release(t, st, holder).Err)
 		locked := sim.Node.Fail(engine.BeforeStatement, engine.Match{Contains: "WHERE LeaseName = @waiter_row\n\t\tAND ("}, -1, sqlerr.LockTimeout())
 		grant(t, st, next)
@@ -62,7 +62,7 @@ func TestTheTurnOfTheNextClaim(t *testing.T) {
 		bubble(t, "waits for the commit of the release, with optimized locking: "+name, func(t *testing.T) {
 			sim := server(t)
 			sim.Node.SetOptimizedLocking(true)
-			st, holder, next := inLine(t, sim)
+			st, holder, next := withNextWaiter(t, sim)
 			other := ready(t, sim)
 			gate := sim.Node.Gate(engine.BeforeCommit, engine.Match{Contains: "DELETE"})
 			var releasing sync.WaitGroup
@@ -250,7 +250,7 @@ func lockLater(ctx context.Context, t *testing.T, locks *mutex.Client, name stri
 	return got
 }
 
-func TestHandOverTakesATwentiethOfTheHold(t *testing.T) {
+func TestNextWaiterGetsTheLockWithinATwentiethOfTheHold(t *testing.T) {
 	for _, hold := range []time.Duration{20 * time.Millisecond, 200 * time.Millisecond, time.Second} {
 		bubble(t, hold.String(), func(t *testing.T) {
 			sim := near(t)

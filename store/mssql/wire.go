@@ -34,7 +34,7 @@ type jsonClaim struct {
 	Owner        string `json:"o,omitempty"`
 	Milliseconds int64  `json:"t"`
 	Text         string `json:"m,omitempty"` // the metadata for a grant, or the new owner for Finish
-	WaiterRow    string `json:"p,omitempty"`
+	NextWaiter   string `json:"p,omitempty"`
 	Before       string `json:"b,omitempty"` // the owner that the claim may replace
 	When         int64  `json:"w"`           // a time, as an offset in milliseconds
 }
