@@ -152,7 +152,7 @@ func (s *Store) resumeRelease(ctx context.Context, c store.Claim, r claimResult,
 		return store.Result{Err: err}
 	}
 
-	s.leaveLine(ctx, c.Owner, r)
+	s.deleteNextWaiter(ctx, c.Owner, r)
 	return r.result("release", releaseEntry(c))
 }
 
@@ -170,7 +170,7 @@ func (s *Store) Finish(ctx context.Context, c store.Claim, hold time.Duration) (
 		return r.row, err
 	}
 
-	s.leaveLine(ctx, c.Owner, r)
+	s.deleteNextWaiter(ctx, c.Owner, r)
 	if isFinished(finish, r) {
 		return r.row, nil
 	}

@@ -149,11 +149,11 @@ func writeBesideLockedRows(t *testing.T, h *home, s *mysql.Store) {
 	require.NoError(t, err)
 }
 
-func TestLockedWaiterRowStopsNoGrantHandoffOrRelease(t *testing.T) {
-	inBothForms(t, writeBesideALockedWaiterRow)
+func TestLockedNextWaiterRowStopsNoGrantHandoffOrRelease(t *testing.T) {
+	inBothForms(t, writeBesideALockedNextWaiterRow)
 }
 
-func writeBesideALockedWaiterRow(t *testing.T, h *home, s *mysql.Store) {
+func writeBesideALockedNextWaiterRow(t *testing.T, h *home, s *mysql.Store) {
 	waiter := claim("job")
 	waiter.Waits, waiter.Waited = true, time.Minute
 	h.ask(fmt.Sprintf("INSERT INTO leasehold_leases VALUES ('%s', '%s', '2020-01-01', '2020-01-01', '2020-01-02', NULL)", store.Place("job"), waiter.Owner))

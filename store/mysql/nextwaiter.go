@@ -9,9 +9,9 @@ import (
 // Queues implements [store.Queuer].
 func (s *Store) Queues() bool { return true }
 
-// getInLine updates the next-waiter row after a refusal. It returns false if the claim should be next, but the row has
-// changed since the claim read it. An error does not matter, because the claim soon polls again.
-func (s *Store) getInLine(ctx context.Context, c store.Claim, d store.Decision, seen store.Lease) bool {
+// updateNextWaiter updates the next-waiter row after a refusal. It returns false if the claim should be next, but the
+// row has changed since the claim read it. An error does not matter, because the claim soon polls again.
+func (s *Store) updateNextWaiter(ctx context.Context, c store.Claim, d store.Decision, seen store.Lease) bool {
 	if !d.Refusal.Next {
 		_, _ = s.pollTimes.do(ctx, entry{name: c.Place(), ttl: d.Refusal.Again})
 		return true
@@ -33,8 +33,8 @@ func (s *Store) getInLine(ctx context.Context, c store.Claim, d store.Decision, 
 // isUnchanged implements [write.due] for setNextWaiterSQL.
 func isUnchanged(c entry, r claimResult) bool { return r.row.Owner == c.other }
 
-// leaveLine deletes an owner's next-waiter row if r still shows it. If that fails, the row soon expires.
-func (s *Store) leaveLine(ctx context.Context, owner string, r claimResult) {
+// deleteNextWaiter deletes an owner's next-waiter row if r still shows it. If that fails, the row soon expires.
+func (s *Store) deleteNextWaiter(ctx context.Context, owner string, r claimResult) {
 	if r.nextWaiter.Owner == owner {
 		_, _ = s.releases.operation.Do(ctx, entry{name: r.nextWaiter.Name, owner: owner})
 	}

@@ -27,7 +27,7 @@ func (h *home) counting() (*mysql.Store, *atomic.Int64) {
 	})), &texts
 }
 
-func TestOnlyAPollLooksForItsWaiterRow(t *testing.T) {
+func TestOnlyAPollLooksForItsNextWaiterRow(t *testing.T) {
 	h := newHome(t)
 	var looked atomic.Bool
 	s := h.closing(mysql.OpenRewriting(h.url(), mysql.Config{}, func(text string) string {

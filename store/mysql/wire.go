@@ -20,7 +20,7 @@ type entry struct {
 	name   string
 	owner  string
 	note   string
-	line   string // see [store.Claim.Line]
+	setKey string // names the next-waiter row that a set shares; see [store.Claim.Line]
 	waited time.Duration
 
 	// other is a second owner. A handoff, and a claim that takes over a next-waiter row, expect to find it in the row.
@@ -37,7 +37,7 @@ func entryOf(c store.Claim) entry {
 		name:   c.Name,
 		owner:  c.Owner,
 		note:   c.Metadata,
-		line:   c.Line,
+		setKey: c.Line,
 		waited: c.Waited,
 		other:  c.Predecessor,
 		ttl:    c.TTL,
@@ -47,7 +47,7 @@ func entryOf(c store.Claim) entry {
 // key identifies the entry's own row.
 func (e entry) key() store.Claim { return store.Claim{Name: e.name, Owner: e.owner} }
 
-func (e entry) nextWaiter() string { return store.Claim{Name: e.name, Line: e.line}.Place() }
+func (e entry) nextWaiter() string { return store.Claim{Name: e.name, Line: e.setKey}.Place() }
 
 // request holds the claims of one batch.
 type request struct {
