@@ -182,7 +182,7 @@ func TestClaimsThatHaveWaitedAreBatched(t *testing.T) {
 		}
 		assert.Equal(t, 9, n.number("SELECT count(*) FROM "+n.table+" WHERE starts_with(name, $1)", store.Place("")))
 
-		// Of the claims in one line, the one that has waited longest is next.
+		// Of the claims that share a next-waiter row, the one that has waited longest is next.
 		for i := range later {
 			later[i].Line, later[i].Waited = "all", time.Duration(i)*time.Second
 		}
@@ -313,7 +313,7 @@ func TestSweepDeletesAllExpiredRows(t *testing.T) {
 	assert.Equal(t, 1, n.number("SELECT count(*) FROM "+n.table))
 }
 
-func TestReleaseDeletesTheWaiterRowThatItsGrantFoundLocked(t *testing.T) {
+func TestReleaseDeletesTheNextWaiterRowThatItsGrantFoundLocked(t *testing.T) {
 	t.Parallel()
 	h := stopped(t, pgtest.Shared(t))
 	s, c := ready(t, h.dsn, h.cfg), claim("job", time.Hour)

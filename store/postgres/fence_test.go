@@ -116,7 +116,7 @@ func TestFenceAgainstOtherHolders(t *testing.T) {
 	})
 
 	t.Run("a name is not handed off under a fence, and no fence holds afterwards", func(t *testing.T) {
-		grant, err := s.Acquire(t.Context(), claim("passed", time.Minute))
+		grant, err := s.Acquire(t.Context(), claim("handed off", time.Minute))
 		require.NoError(t, err)
 		next := claim(grant.Name, time.Minute)
 		next.Predecessor = grant.Owner

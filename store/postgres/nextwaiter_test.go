@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestLine(t *testing.T) {
+func TestSingleLineError(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"FAILED: it is\tbroken":                          "FAILED: it is broken",

@@ -6,8 +6,8 @@ package postgres
 // The claims in one statement have different names. An array of metadata or of next-waiter rows is NULL if all its
 // elements have their default; see [sparse].
 
-// waiterRowSQL is the name of the next-waiter row of the claim c.
-const waiterRowSQL = `coalesce(nullif(c.waiter_row, ''), {waiter prefix} || c.wanted)`
+// nextWaiterNameSQL is the name of the next-waiter row of the claim c.
+const nextWaiterNameSQL = `coalesce(nullif(c.waiter_row, ''), {waiter prefix} || c.wanted)`
 
 // claimsSQL has a row for each claim that asks for a name. It sets the lock timeout to $6.
 const claimsSQL = `(
@@ -29,7 +29,7 @@ FROM ` + claimsSQL + `
 WHERE (
 	SELECT p.owner
 	FROM {table} AS p
-	WHERE p.name = ` + waiterRowSQL + `
+	WHERE p.name = ` + nextWaiterNameSQL + `
 ) IS NULL
 ORDER BY wanted COLLATE "C"
 ON CONFLICT (name) DO NOTHING
@@ -57,7 +57,7 @@ var grantSQL = `WITH seen AS MATERIALIZED (
 	WHERE (
 			SELECT p.owner
 			FROM {table} AS p
-			WHERE p.name = ` + waiterRowSQL + `
+			WHERE p.name = ` + nextWaiterNameSQL + `
 		) IS NULL
 		AND (c.name IS NULL OR (
 			SELECT true
@@ -119,7 +119,7 @@ const pollSQL = `WITH seen AS MATERIALIZED (
 			AND NOT slow) IS TRUE AS still_next
 	FROM (
 		SELECT now, wanted, claimant, ttl, note,
-			` + waiterRowSQL + ` COLLATE "C" AS waiter_row,
+			` + nextWaiterNameSQL + ` COLLATE "C" AS waiter_row,
 			now - waited * interval '1 ms' AS since,
 			waits
 		FROM (
@@ -281,7 +281,7 @@ FROM (
 	WHERE (
 		SELECT true
 		FROM {table} AS p
-		WHERE p.name = ` + waiterRowSQL + `
+		WHERE p.name = ` + nextWaiterNameSQL + `
 			AND p.expires > clock.now
 			AND p.expires <= clock.now + {longest waiter ttl}
 			AND (p.owner = c.predecessor
