@@ -33,7 +33,7 @@ func waitingFlaws() []flaw {
 	}
 	return []flaw{
 		{"no claim is next", "longest-waiter-is-next rule: a refused claim that waits takes the next-waiter row", claims(func(c *store.Claim) { c.Waits = false })},
-		{"lines are ignored", "read-only-survey rule: claims with the same Line", claims(func(c *store.Claim) { c.Line = "" })},
+		{"shared next-waiter rows are ignored", "read-only-survey rule: claims with the same Line", claims(func(c *store.Claim) { c.Line = "" })},
 		{"all claims wait", "this one does not wait", claims(func(c *store.Claim) { c.Waits = true })},
 		{"first come, first served", "longest-waiter-is-next rule: a refused claim that waits takes the next-waiter row", claims(func(c *store.Claim) { c.Waited = 0 })},
 		{"all claims ask again at the same time", "paced-polling rule: a refusal says whether a waiting claim is next", refusals(func(_ store.Claim, held *store.HeldError) {

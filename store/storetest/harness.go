@@ -71,8 +71,8 @@ type Harness struct {
 	// Deaf says that Listen does not work on the stores that Open returns.
 	Deaf bool
 
-	// Surveys says that the store is a [store.Surveyor]. Only then does the suite check Survey, shared lines, and
-	// next-waiter rows that a grant has left behind.
+	// Surveys says that the store is a [store.Surveyor]. Only then does the suite check Survey, and the next-waiter
+	// rows that names share or that a grant has left behind.
 	Surveys bool
 
 	// Begin begins a READ COMMITTED transaction in the database of st. If it is nil, the cases for a [store.Fencer] are
@@ -134,7 +134,7 @@ func Run(t *testing.T, h Harness) {
 		{name: "jobs", cases: jobCases},
 		{name: "listen", cases: listenCases},
 		{name: "survey", cases: surveyCases, needs: surveyor, methodsOnly: true},
-		{name: "passing on", cases: handoffCases, needs: passer},
+		{name: "handoff", cases: handoffCases, needs: handoffs},
 		{name: "fence", cases: fenceCases, needs: fencer},
 		{name: "locked row", cases: lockedCases, needs: rowLocks},
 	} {
@@ -161,7 +161,7 @@ const (
 	finisher
 	notifier
 	surveyor
-	passer
+	handoffs
 	fencer
 	rowLocks
 )
@@ -193,7 +193,7 @@ func (c testCase) runIn(t *testing.T, h Harness) {
 		_, ok = store.As[store.Notifier](st)
 		c.skipIf(t, notifier, !ok, "the store is not a store.Notifier")
 		p, ok := st.(store.Passer)
-		c.skipIf(t, passer, !ok || !p.Passes(st), "the store is not a store.Passer")
+		c.skipIf(t, handoffs, !ok || !p.Passes(st), "the store is not a store.Passer")
 		hasStarter = call.HasStarter(st)
 		c.run(newSuite(t, h, st, methods))
 	})

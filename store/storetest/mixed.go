@@ -14,7 +14,7 @@ import (
 // statement, and must still decide each of them by itself.
 var mixedCases = []testCase{
 	{name: "Acquire", run: func(s *suite) { holdersAndStrangers(s, store.ErrHeld, ruleRefused, s.try) }},
-	{name: "handoff", needs: passer, run: func(s *suite) {
+	{name: "handoff", needs: handoffs, run: func(s *suite) {
 		holdersAndStrangers(s, store.ErrHeld, ruleNoHandoff, func(c store.Claim) error { return s.try(successor(c)) })
 	}},
 	{name: "Finish", needs: finisher, run: func(s *suite) {

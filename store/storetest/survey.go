@@ -13,12 +13,12 @@ import (
 const (
 	ruleFree       = "read-only-survey rule: a name is free if it has neither a live row nor a live next-waiter row"
 	ruleLatest     = "read-only-survey rule: a survey shows the live row that was acquired last, and the first expiry"
-	ruleLine       = "read-only-survey rule: claims with the same Line share its next-waiter row"
+	ruleSharedRow  = "read-only-survey rule: claims with the same Line share its next-waiter row"
 	ruleLeftBehind = "longest-waiter-is-next rule: a next-waiter row that a grant has left behind keeps nobody waiting"
 )
 
 // surveyCases check the read-only-survey rule. The cases about next-waiter rows that a grant has left behind are here
-// too, because they need shared lines to set up.
+// too, because they need a shared next-waiter row to set up.
 var surveyCases = []testCase{
 	{name: "free, held and expired names", run: func(s *suite) {
 		require.Zero(s, s.survey(), ruleFree)
@@ -68,14 +68,14 @@ var surveyCases = []testCase{
 		s.step(-10 * time.Minute)
 		require.Equal(s, []string{"job"}, s.survey("job").Free, ruleFreeName)
 	}},
-	{name: "names share a line", needs: queuer | exact, run: func(s *suite) {
+	{name: "names share a next-waiter row", needs: queuer | exact, run: func(s *suite) {
 		next, other := waiter(time.Minute), claim("other", long)
 		next.Line, other.Line = "jobs", "jobs"
 		s.reserve(next)
-		refusal, _ := s.ask(other, ruleLine)
-		require.True(s, refusal.Reserved, ruleLine)
-		require.Equal(s, next.Owner, refusal.Lease.Owner, ruleLine)
-		require.Equal(s, []string{"job"}, s.survey("job").Free, "%s, and do not take that of their name", ruleLine)
+		refusal, _ := s.ask(other, ruleSharedRow)
+		require.True(s, refusal.Reserved, ruleSharedRow)
+		require.Equal(s, next.Owner, refusal.Lease.Owner, ruleSharedRow)
+		require.Equal(s, []string{"job"}, s.survey("job").Free, "%s, and do not take that of their name", ruleSharedRow)
 		s.grant(next)
 		require.NoError(s, s.try(other), ruleGivenUp)
 	}},
@@ -104,8 +104,8 @@ func (s *suite) survey(names ...string) store.Survey {
 	return found
 }
 
-// leaveBehind returns the claim of a holder that still owns its next-waiter row. It gets there with a grant in another
-// line, which leaves the same rows as a grant that finds its next-waiter row locked.
+// leaveBehind returns the claim of a holder that still owns its next-waiter row. It gets there with a grant that uses
+// another one, which leaves the same rows as a grant that finds its next-waiter row locked.
 func (s *suite) leaveBehind() store.Claim {
 	s.Helper()
 	holder := waiter(time.Hour)

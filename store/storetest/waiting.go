@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	ruleReserved = "next-waiter-first rule: a free name is refused while its next-waiter row is live and belongs to another owner that has waited at least as long"
-	ruleFreeName = "next-waiter-first rule: a next-waiter row does not count when it has expired, or when the clock was set back"
-	ruleNoGrant  = "next-waiter-first rule: a next-waiter row is never a reason to grant a name"
-	ruleGivenUp  = "longest-waiter-is-next rule: a grant deletes the claim's own next-waiter row"
-	ruleNext     = "longest-waiter-is-next rule: a refused claim that waits takes the next-waiter row if it is free, or if its owner has waited for less time"
-	ruleKept     = "longest-waiter-is-next rule: a claim renews its own next-waiter row"
-	rulePauses   = "paced-polling rule: a refusal says whether a waiting claim is next, or when it should ask again"
-	ruleUnseen   = "paced-polling rule: Get and List leave next-waiter rows out"
-	ruleInLine   = "NextInLine returns the live next-waiter rows of these names"
+	ruleReserved    = "next-waiter-first rule: a free name is refused while its next-waiter row is live and belongs to another owner that has waited at least as long"
+	ruleFreeName    = "next-waiter-first rule: a next-waiter row does not count when it has expired, or when the clock was set back"
+	ruleNoGrant     = "next-waiter-first rule: a next-waiter row is never a reason to grant a name"
+	ruleGivenUp     = "longest-waiter-is-next rule: a grant deletes the claim's own next-waiter row"
+	ruleNext        = "longest-waiter-is-next rule: a refused claim that waits takes the next-waiter row if it is free, or if its owner has waited for less time"
+	ruleKept        = "longest-waiter-is-next rule: a claim renews its own next-waiter row"
+	rulePauses      = "paced-polling rule: a refusal says whether a waiting claim is next, or when it should ask again"
+	ruleUnseen      = "paced-polling rule: Get and List leave next-waiter rows out"
+	ruleNextWaiters = "NextInLine returns the live next-waiter rows of these names"
 )
 
 // waitingCases check the rules for fair waiting.
@@ -107,8 +107,8 @@ var waitingCases = []testCase{
 		const rule = "a next-waiter row can be released by its owner"
 		next := waiter(time.Minute)
 		s.reserve(next)
-		s.lost(s.leaveLine(waiter(time.Minute)), ruleScoped)
-		if r := s.leaveLine(next); r.Err != nil {
+		s.lost(s.releaseNextWaiter(waiter(time.Minute)), ruleScoped)
+		if r := s.releaseNextWaiter(next); r.Err != nil {
 			s.lost(r, rule) // the next-waiter row had expired
 		}
 		require.NoError(s, s.try(claim("job", long)), rule)
@@ -139,7 +139,7 @@ var waitingCases = []testCase{
 		s.next(next, ruleKept)
 	}},
 	{name: "operators see who is next", run: func(s *suite) {
-		line, ok := store.As[store.LineInspector](s.st)
+		inspector, ok := store.As[store.LineInspector](s.st)
 		if !ok {
 			s.Skip("the store is not a store.LineInspector")
 		}
@@ -147,11 +147,11 @@ var waitingCases = []testCase{
 			next := waiter(time.Minute)
 			next.Name = s.take(name).Name
 			becameNext := s.next(next, ruleNext)
-			rows, err := line.NextInLine(s.Context(), []string{name, "job è"})
-			require.NoError(s, err, ruleInLine)
+			rows, err := inspector.NextInLine(s.Context(), []string{name, "job è"})
+			require.NoError(s, err, ruleNextWaiters)
 			if _, now := s.ask(claim(name, long), ruleNext); now.Sub(becameNext) < store.PlaceRenew { // else it may have expired
-				require.Len(s, rows, 1, ruleInLine)
-				require.Equal(s, next.Owner, rows[name].Owner, ruleInLine)
+				require.Len(s, rows, 1, ruleNextWaiters)
+				require.Equal(s, next.Owner, rows[name].Owner, ruleNextWaiters)
 			}
 		}
 	}},
@@ -214,7 +214,7 @@ func (s *suite) refusedAsReserved(c, next store.Claim, until time.Time) *store.H
 	if err == nil {
 		require.False(s, l.Acquired.Before(until.Add(-s.h.Granularity)), ruleReserved)
 		s.mustRelease(c)
-		s.leaveLine(next)
+		s.releaseNextWaiter(next)
 		return nil
 	}
 	refusal, _ := s.refusal(err, ruleReserved)
@@ -226,8 +226,8 @@ func (s *suite) refusedAsReserved(c, next store.Claim, until time.Time) *store.H
 	return refusal
 }
 
-// leaveLine releases a claim's next-waiter row.
-func (s *suite) leaveLine(c store.Claim) store.Result {
+// releaseNextWaiter releases a claim's next-waiter row.
+func (s *suite) releaseNextWaiter(c store.Claim) store.Result {
 	s.Helper()
 	return s.release(store.Claim{Name: store.Place(c.Name), Owner: c.Owner})
 }
@@ -278,7 +278,7 @@ var listenCases = []testCase{
 						break
 					}
 				}
-				s.leaveLine(next)
+				s.releaseNextWaiter(next)
 			}
 			require.True(s, reported, ruleNotified)
 		}
