@@ -58,12 +58,12 @@ type Notifier interface {
 	Listen(ctx context.Context, freed func(name string)) error
 }
 
-// Passer is implemented by stores that can hand a name from one owner to the next in one step. An Acquire with a
-// [Claim.Predecessor] then also takes the place of the predecessor's Release.
+// Passer is implemented by stores that support handoffs. A handoff gives a name from one owner to the next in one step:
+// an Acquire with a [Claim.Predecessor] also does the work of the predecessor's Release.
 type Passer interface {
-	// Passes reports whether st is this store itself, and not a wrapper around it. A wrapper may rely on seeing a
-	// Release for every grant, so it must not become a Passer just by embedding one. For the same reason, do not look
-	// for a Passer with [As].
+	// Passes reports whether st supports handoffs. That requires st to be this store itself, and not a wrapper around
+	// it. A wrapper may rely on seeing a Release for every grant, so it must not become a Passer just by embedding one.
+	// For the same reason, do not look for a Passer with [As].
 	Passes(st Store) bool
 }
 
@@ -102,7 +102,8 @@ func ValidateSurvey(names []string) error {
 	return nil
 }
 
-// LineInspector is implemented by stores that can show operators who is next in line for a name.
+// LineInspector is implemented by stores that can read next-waiter rows, which show operators who is next in line for
+// a name.
 type LineInspector interface {
 	// NextInLine returns the live next-waiter rows of the given names, keyed by name. The Owner of such a row is next
 	// in line, and has waited since the row's Acquired. Names that no process is waiting for are left out. NextInLine

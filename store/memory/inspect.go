@@ -20,7 +20,7 @@ func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[store.Lease, 
 	return inspect.List(ctx, prefix, s.sortedRows)
 }
 
-// NextInLine implements [store.LineInspector].
+// NextInLine implements [store.LineInspector]. It returns the live next-waiter rows of the given names.
 func (s *Store) NextInLine(ctx context.Context, names []string) (map[string]store.Lease, error) {
 	return inspect.NextInLine(ctx, names, s.sortedRows)
 }

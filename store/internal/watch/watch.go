@@ -119,7 +119,7 @@ func (w *Watch) wake() {
 func (w *Watch) Observe(c store.Claim, err error) {
 	held, refused := errors.AsType[*store.HeldError](err)
 	switch {
-	// A claim in the line of a set is not watched, because it would take any of many names.
+	// A claim that uses the next-waiter row of a set is not watched, because it would take any of many names.
 	case refused && held.Next && c.Line == "":
 		w.mu.Lock()
 		defer w.mu.Unlock()

@@ -162,7 +162,7 @@ func TestOnlyAClaimThatIsNextIsWatched(t *testing.T) {
 			assert.Empty(t, r.readsIn(time.Second))
 		})
 	}
-	run(t, "nobody listens, or the line is shared", func(t *testing.T, r *rig) {
+	run(t, "nobody listens, or the next-waiter row is shared", func(t *testing.T, r *rig) {
 		r.next(job, 0)
 		r.listen(t.Context(), t)
 		r.next(store.Claim{Name: "other", Line: "set"}, 0)
