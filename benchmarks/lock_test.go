@@ -57,8 +57,8 @@ func loop(b *testing.B, op func() error) {
 	}
 }
 
-// BenchmarkHandover passes a lock back and forth between two goroutines of one process.
-func BenchmarkHandover(b *testing.B) {
+// BenchmarkHandoff measures handoffs, with two goroutines of one process that take turns.
+func BenchmarkHandoff(b *testing.B) {
 	stores(b, func(b *testing.B, st store.Store) {
 		locks := client(b, st, mutex.Config{})
 		b.ReportAllocs()

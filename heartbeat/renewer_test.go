@@ -311,7 +311,7 @@ func TestClocks(t *testing.T) {
 func TestRenewalHasEveryFieldOfItsClaim(t *testing.T) {
 	claim := store.Claim{
 		Name: store.Records + "tick", Owner: "me/1", TTL: 3 * time.Second, Metadata: "a note",
-		Waits: true, Waited: time.Second, Line: "line", Predecessor: "me/0", Record: true,
+		Waits: true, Waited: time.Second, Line: "set", Predecessor: "me/0", Record: true,
 	}
 	for field, value := range reflect.ValueOf(claim).Fields() {
 		require.False(t, value.IsZero(), "set %s in this test", field.Name)

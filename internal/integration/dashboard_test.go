@@ -102,7 +102,8 @@ func (s timeless) Get(_ context.Context, name string) (l store.Lease, err error)
 
 func (s timeless) NextInLine(_ context.Context, names []string) (next map[string]store.Lease, err error) {
 	s.do(func() {
-		// On a busy machine, the waiter's row can expire before it is read, so the waiter keeps polling as a real one does.
+		// On a busy machine, the next-waiter row can expire before it is read, so the waiter keeps polling as a real
+		// one does.
 		for polledAt := (time.Time{}); time.Since(polledAt) > store.PlaceTTL/2; {
 			polledAt = time.Now()
 			s.wait()

@@ -10,7 +10,7 @@ import (
 // Read returns the next-waiter rows of the given locks, by name. It returns none if the store is not a
 // [store.LineInspector].
 func Read(ctx context.Context, st store.Inspector, held []store.Lease) (map[string]store.Lease, error) {
-	line, ok := st.(store.LineInspector)
+	inspector, ok := st.(store.LineInspector)
 	if !ok {
 		return nil, nil
 	}
@@ -20,7 +20,7 @@ func Read(ctx context.Context, st store.Inspector, held []store.Lease) (map[stri
 		names = append(names, l.Name)
 	}
 
-	nextWaiters, err := line.NextInLine(ctx, names)
+	nextWaiters, err := inspector.NextInLine(ctx, names)
 	for _, l := range held {
 		if nextWaiters[l.Name].Owner == l.Owner { // the holder's own next-waiter row can outlast its grant
 			delete(nextWaiters, l.Name)

@@ -218,7 +218,7 @@ func (t *Tracker) record(r *request, err error) {
 	isNext := refused && held.Next
 	mayBeNext := r.waits && errors.Is(err, store.ErrUnclear)
 	// The name's Release would also delete a leftover next-waiter row, but not a set's.
-	grantedInOwnLine := err == nil && t.claim.Line == ""
+	grantedWithOwnRow := err == nil && t.claim.Line == ""
 	// A refusal without Next does not always mean that the ID has lost the next-waiter row. A store also omits Next if the
 	// claim does not wait, and then suggests no pause; during a minimum hold; and if it could not renew the row, in which
 	// case it suggests the shortest pause.
@@ -226,7 +226,7 @@ func (t *Tracker) record(r *request, err error) {
 	switch {
 	case isNext, mayBeNext:
 		t.state = t.state.on(evNextWaiter)
-	case anotherIsNext, grantedInOwnLine:
+	case anotherIsNext, grantedWithOwnRow:
 		t.state = t.state.on(evNoNextWaiter)
 	}
 }

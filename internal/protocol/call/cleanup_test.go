@@ -30,7 +30,7 @@ func TestThousandsOfCleanUpsShareAFewCalls(t *testing.T) {
 		began := time.Now()
 		var callers sync.WaitGroup
 		for i := range 3000 {
-			claims := []store.Claim{{Name: fmt.Sprint(i)}, {Name: fmt.Sprint("place of ", i)}}[:1+i%2]
+			claims := []store.Claim{{Name: fmt.Sprint(i)}, {Name: fmt.Sprint("next waiter of ", i)}}[:1+i%2]
 			callers.Go(func() {
 				results, err := calls.CleanUp(t.Context(), limit, claims, nil)
 				assert.NoError(t, err)
@@ -113,9 +113,9 @@ func TestAHandoffDoesNotWaitForAcquisitionsThatHang(t *testing.T) {
 		var started atomic.Int64
 		calls := call.New(deaf(free, &started))
 		fill(t, calls, "acquire")
-		pass := claim
-		pass.Predecessor = "me/0"
-		_, err := calls.Acquire(t.Context(), time.Second, pass, nil)
+		handoff := claim
+		handoff.Predecessor = "me/0"
+		_, err := calls.Acquire(t.Context(), time.Second, handoff, nil)
 		require.ErrorIs(t, err, call.ErrHung, "it was sent")
 	})
 }

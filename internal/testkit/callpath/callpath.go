@@ -21,7 +21,7 @@ type wrapper struct{ store.Store }
 
 func (w wrapper) Unwrap() store.Store { return w.Store }
 
-func (w wrapper) innerPasses() bool {
+func (w wrapper) innerHandsOff() bool {
 	inner, ok := w.Store.(store.Passer)
 	return ok && inner.Passes(w.Store)
 }
@@ -39,7 +39,7 @@ func Batched(inner store.Store) store.Store {
 	return s
 }
 
-func (s *batched) Passes(st store.Store) bool { return st == s && s.innerPasses() }
+func (s *batched) Passes(st store.Store) bool { return st == s && s.innerHandsOff() }
 
 func (s *batched) newStarter() call.Starter {
 	grants, releases := newQueue("acquire"), newQueue("release")
@@ -105,7 +105,7 @@ type viaStarter struct{ wrapper }
 // however late it is, as the methods of inner would.
 func ViaStarter(inner store.Store) store.Store { return &viaStarter{wrapper{inner}} }
 
-func (s *viaStarter) Passes(st store.Store) bool { return st == s && s.innerPasses() }
+func (s *viaStarter) Passes(st store.Store) bool { return st == s && s.innerHandsOff() }
 
 // noTimeout is longer than any test.
 const noTimeout = 365 * 24 * time.Hour

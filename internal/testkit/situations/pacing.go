@@ -12,9 +12,9 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-// pacedLine checks that each waiter delays the poll of the following one by one step, and by no more if several waiters
+// pacedPolls checks that each waiter delays the poll of the following one by one step, and by no more if several waiters
 // arrive at once.
-func pacedLine(t *testing.T, site Site) {
+func pacedPolls(t *testing.T, site Site) {
 	const inTurn, atOnce = 20, 8
 	step := limits.Step(limits.ShortestPause)
 	st := site.Open()

@@ -89,7 +89,7 @@ type Server struct {
 func Test(t *testing.T, s Server) {
 	s.Run(t, "many waiting runs keep no connection", manyWaitingRuns)
 	s.Run(t, "a long waiter polls slowly and stays next", idleStandby)
-	s.Run(t, "waiters poll one step apart", pacedLine)
+	s.Run(t, "waiters poll one step apart", pacedPolls)
 	s.Run(t, "short runs log out", cleanExit)
 	s.Run(t, "the server starts after the client", serverStartsLate)
 	s.Run(t, "the server resumes from a pause", serverResumes)
@@ -164,11 +164,11 @@ func idleStandby(t *testing.T, site Site) {
 		require.Equal(t, limits.SlowPause, next.Again)
 		until = next.Lease.Expires.Add(limits.LongestWaiterTTL - next.Lease.Left)
 	}
-	line, err := st.NextInLine(t.Context(), []string{"job"})
+	nextWaiters, err := st.NextInLine(t.Context(), []string{"job"})
 	require.NoError(t, err)
 	behind := refusal(t, st, waiter(time.Minute))
 	if behind.Lease.Expires.Add(-behind.Lease.Left).Before(until) {
-		require.Equal(t, standby.Owner, line["job"].Owner)
+		require.Equal(t, standby.Owner, nextWaiters["job"].Owner)
 		require.False(t, behind.Next)
 		require.GreaterOrEqual(t, behind.Again, limits.SlowPause)
 	}
