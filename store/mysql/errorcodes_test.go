@@ -38,10 +38,10 @@ func TestProxySQLWithoutARuleIsAMisconfiguration(t *testing.T) {
 	require.ErrorContains(t, err, "sends all statements of that user to the primary")
 }
 
-func TestProxySQLSeesOnlyAPlainTimeout(t *testing.T) {
+func TestProxySQLSeesOnlyATimeoutThatIsANumber(t *testing.T) {
 	skipped := regexp.MustCompile(`/\*.*?\*/`) // ProxySQL skips only a comment without a line break
 	for _, statement := range []string{fmt.Sprintf(limitIdleSQL, 30), restoreIdleSQL} {
-		require.Regexp(t, `^SET wait_timeout = +@?\w+ *$`, skipped.ReplaceAllString(statement, ""))
+		require.Regexp(t, `^SET wait_timeout = +[1-9]\d* *$`, skipped.ReplaceAllString(statement, ""))
 	}
 }
 
