@@ -11,3 +11,8 @@ import (
 func (s *Store) DiagnoseTransactions(ctx context.Context) store.Finding {
 	return servererr.BlockFinder(s.findBlock).Diagnose(ctx)
 }
+
+// ExplainAcquire looks for the blocker of a name, as Acquire does after a lock timeout.
+func (s *Store) ExplainAcquire(ctx context.Context, name string) (*servererr.BlockedError, error) {
+	return s.explainAcquire(ctx, name)
+}
