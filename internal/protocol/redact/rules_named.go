@@ -18,12 +18,19 @@ const (
 	serverKey = `\b(?i:host|hostaddr|port|server|data source|dbname|database|user|user id|uid|sslmode) *=`
 	others    = `(?:.*?;\s*|(?:\s+\w+ *= *(?:'[^']*'|\S*))*?\s+)`
 
+	// A list of strings is printed as JSON, or with %q or %#v. It may be indented, and the whole text may have been quoted
+	// again, which puts backslashes before its quotes and turns its line breaks into \n.
+	indent    = `(?:\s|\\+[nrt])*`
+	listStart = `(?:\[|\[\](?:string|interface \{\})\{)` + indent
+	listItems = `(\\*["'](?s:.*?)(?:["']|$))`
+	listEnd   = `(?:` + indent + `[\]}](?:[\s\\,:;.)\]}]|$)|$)`
+
 	workingDirectory = `^[^;]*(?i:pwd)=/[^;]*$`
 	emptyPassword    = `^[^;]*password= +\w+=`
 )
 
 // parameters finds the value of a parameter, a variable or a field whose name says that it is a secret.
-var parameters = family{clues: []string{"pas", "pwd", "secret", "token", "assertion", "sig", "key"}, rules: []rule{
+var parameters = family{clues: []string{"pas", "pwd", "secret", "token", "assertion", "sig", "key", "authorization"}, rules: []rule{
 	{
 		kind:    certain,
 		example: `db/orders?password=«Tulip» and PGPASSWORD=«Maple»`,
@@ -84,6 +91,12 @@ var parameters = family{clues: []string{"pas", "pwd", "secret", "token", "assert
 		kind:    likely,
 		example: `{"client_secret": «"Tulip Maple"»}`,
 		pattern: re(secretName + `\\?["']\s*:\s*(` + quoted + `|\d{4,})`),
+	},
+	{
+		// http.Header and url.Values have a list for each name. With %v they have no quotes, and the next rule applies.
+		kind:    likely,
+		example: `{"X-Api-Key":[]string{«"Tulip"»}} and {"password": [«"Maple", "Oak"»]}`,
+		pattern: re(anyOf(secretName, `(?i:authorization)`) + `\\*["']\s*:\s*` + listStart + listItems + listEnd),
 	},
 	{
 		// Package fmt prints a struct or a map like this.
