@@ -26,6 +26,7 @@ func TestDoctorNamesABlankInThePassword(t *testing.T) {
 func TestDoctorTakesAConnectionStringOfADONET(t *testing.T) {
 	t.Parallel()
 	sim, _ := onServer(t)
+	sim.Node.AddOwner("app", secret) // so that it refuses any other password
 	address := fmt.Sprintf("Server=tcp:%s;Initial Catalog=%s;Persist Security Info=False;User ID=app;MultipleActiveResultSets=False;Password=",
 		strings.Replace(sim.Wire.Addr().String(), ":", ",", 1), sim.Node.Database())
 	code, out, errs := inProcess(t, []string{storeVar + "=" + address + secret}, "doctor", "--read-only")

@@ -54,20 +54,16 @@ func (a *address) warnOfUnusedValues(isURL bool) {
 }
 
 // warnOfDifferences adds a warning for each parameter that means something else to the driver than to ADO.NET.
-func (a *address) warnOfDifferences(params []dsn.Param, isURL bool) {
+func (a *address) warnOfDifferences(params []dsn.Param) {
 	c := a.config
 	for _, p := range params {
-		singleQuoted := strings.HasPrefix(p.Value, "'") && !strings.Contains(a.text, `"`+p.Value)
-		if !isURL && dsnSyntax.Reads(p.Key) && singleQuoted {
+		// For the password, see [address.passwordHint].
+		if p.Key != msdsn.Password && dsnSyntax.Reads(p.Key) && a.opensWith("'", p.Value) {
 			a.warnings.Add(dsn.Warning(
 				"unlike ADO.NET, the driver keeps single quotes as a part of the parameter "+strconv.Quote(p.Key),
 				"put the value in double quotes",
 			))
 		}
-	}
-
-	if a.keepsBraces() {
-		a.warnings.Add(dsn.Warning(bracesFound, bracesRemedy))
 	}
 
 	integrated := cmp.Or(

@@ -56,7 +56,17 @@ func TestLoginsOfPastedStrings(t *testing.T) {
 	require.ErrorIs(t, err, store.ErrMisconfigured)
 	assert.ErrorContains(t, err, "braces")
 	assert.NotContains(t, err.Error(), "S3cret")
-	assert.NotRegexp(t, "braces|Npgsql", firstError(t, server+"UID=app;PWD=wrong").Error())
+	assert.ErrorContains(t, firstError(t, server+"UID=app;PWD={S3;cret}"), "braces")
+	assert.ErrorContains(t, firstError(t, server+"UID=app;PWD='S3cret'"), "single quotes")
+	for _, address := range []string{
+		server + "UID=app;PWD=wrong",
+		server + `UID=app;PWD="{S3cret}"`,
+		server + "UID=braced;PWD={S3cret};Database=missing",
+		fmt.Sprintf("odbc:server=%s;port=%d;encrypt=disable;user id=app;password={{S3cret}", c.Host, c.Port),
+		AsURL(server + "UID=app;PWD={S3cret}"),
+	} {
+		assert.NotRegexp(t, "quotes|Npgsql", firstError(t, address).Error(), address)
+	}
 	assert.ErrorIs(t, firstError(t, server+"UID=braced;PWD={S3cret}"), store.ErrNotFound)
 }
 
