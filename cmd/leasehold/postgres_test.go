@@ -48,6 +48,7 @@ func TestPostgres(t *testing.T) {
 	t.Run("doctor and run name a session that waits for the whole table", p.testBlockedTable)
 	t.Run("reading needs only SELECT, and works on a standby", p.testReadOnly)
 	t.Run("--grant finds the primary behind a standby", p.testGrantBehindStandby)
+	t.Run("--apply creates a published table, and says what the subscribers need", p.testPublication)
 	t.Run("a write to the standby is unavailable", p.testWriteToStandby)
 	t.Run("a server that is down is unavailable", p.testServerDown)
 }
@@ -70,6 +71,27 @@ func (p postgresCluster) createSchema(t *testing.T) {
 	code, out, _ = inProcess(t, admin, "schema")
 	assert.Zero(t, code)
 	assert.Contains(t, out, "CREATE TABLE IF NOT EXISTS")
+}
+
+func (p postgresCluster) testPublication(t *testing.T) {
+	must(p.primary.Ask(t.Context(), "CREATE PUBLICATION everything FOR ALL TABLES"))
+	defer func() { must(p.primary.Ask(t.Context(), "DROP PUBLICATION everything")) }()
+	admin := []string{storeVar + "=" + p.primary.DSN()}
+	const advice = "on each PostgreSQL subscriber"
+
+	code, out, _ := inProcess(t, admin, "doctor", "--json", "--table", "published")
+	assert.Equal(t, codeMisconfigured, code)
+	assert.Contains(t, out, advice)
+
+	code, out, errs := inProcess(t, admin, "schema", "--apply", "--table", "published")
+	require.Zero(t, code, errs)
+	assert.Equal(t, "the table is ready\n", out)
+	assert.Contains(t, errs, `the publication "everything"`)
+	assert.Contains(t, errs, advice)
+
+	code, _, errs = inProcess(t, admin, "schema", "--apply", "--table", "published")
+	assert.Zero(t, code)
+	assert.Empty(t, errs, "the table is no longer new")
 }
 
 func (p postgresCluster) testReplicas(t *testing.T) {

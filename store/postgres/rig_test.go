@@ -29,6 +29,15 @@ func newRole(t *testing.T, dsn, options string) string {
 	return role
 }
 
+// newDatabase creates a database, which is dropped at the end of the test.
+func newDatabase(t *testing.T, dsn string) string {
+	t.Helper()
+	name := fmt.Sprintf("site_%d_%d", time.Now().UnixNano(), schemas.Add(1))
+	exec(t, dsn, "CREATE DATABASE "+name)
+	t.Cleanup(func() { exec(t, dsn, "DROP DATABASE "+name+" WITH (FORCE)") })
+	return name
+}
+
 func onDatabase(dsn, name string) string { return change(dsn, func(u *url.URL) { u.Path = name }) }
 
 func change(dsn string, by func(*url.URL)) string {

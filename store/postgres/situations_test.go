@@ -119,9 +119,8 @@ func newFleet(t *testing.T) situations.Fleet {
 
 // newSite creates a database, because the server counts connections for each database.
 func newSite(t *testing.T) situations.Site {
-	shared, database := pgtest.Shared(t), fmt.Sprintf("site_%d_%d", time.Now().UnixNano(), schemas.Add(1))
-	exec(t, shared, "CREATE DATABASE "+database)
-	t.Cleanup(func() { exec(t, shared, "DROP DATABASE "+database+" WITH (FORCE)") })
+	shared := pgtest.Shared(t)
+	database := newDatabase(t, shared)
 	dsn, observer := onDatabase(shared, database), begin(t, home{dsn: shared})
 	script, err := postgres.Schema(postgres.Config{})
 	require.NoError(t, err)

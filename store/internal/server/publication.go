@@ -1,0 +1,33 @@
+package server
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/aaravsoft/leasehold/internal/database/servererr"
+)
+
+// Logical replication does not copy a new table's definition. If a publication includes the table, its first row stops each
+// subscriber that lacks the table, and so ends the replication of the application's tables too.
+
+// whyNoNewTable explains why a missing table must not be created, and what to do instead. It returns "" if it may be created.
+//
+// The publisher cannot see whether its subscribers have the table, so it takes a person to create a published one.
+func (p *Primary) whyNoNewTable(ctx context.Context) (string, error) {
+	if p.WhyNoNewTable != "" || p.Publication == nil {
+		return p.WhyNoNewTable, nil
+	}
+
+	name, err := p.Publication(ctx)
+	if err != nil || name == "" {
+		return "", err
+	}
+
+	advice := fmt.Sprintf("the publication %q includes new tables, so the first lock would stop each subscriber that lacks %s: "+
+		"run leasehold schema --apply, or the script of Schema, on each PostgreSQL subscriber, if there is one", name, p.Table)
+	if warn, requested := servererr.SchemaRequest(ctx); requested {
+		warn(advice)
+		return "", nil
+	}
+	return advice + ", and then on this database", nil
+}
