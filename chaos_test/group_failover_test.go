@@ -22,7 +22,7 @@ func TestFailoverAndReplicaLag(t *testing.T) {
 	total := newSummary(
 		"a lock was broken by an operator",            // no operator in these runs
 		"a guard was lost: another owner had the row", // the trust window usually ends first
-		check.Kept, check.Passed,
+		check.Kept, check.HandedOff,
 	)
 	for seed := range seedsUntil(t, seedCount(), total.allTested) {
 		runFailovers(t, byOwner, seed, total)

@@ -39,11 +39,11 @@ func (w *stopwatch) List(ctx context.Context, prefix string) iter.Seq2[store.Lea
 
 // NextInLine finds no waiters if the store is not a [store.LineInspector].
 func (w *stopwatch) NextInLine(ctx context.Context, names []string) (map[string]store.Lease, error) {
-	line, ok := w.Inspector.(store.LineInspector)
+	inspector, ok := w.Inspector.(store.LineInspector)
 	if !ok {
 		return nil, nil
 	}
 
 	defer w.responded()
-	return line.NextInLine(ctx, names)
+	return inspector.NextInLine(ctx, names)
 }

@@ -145,8 +145,9 @@ func (c *trial) checkRows() {
 	}
 }
 
-// checkLeftLine checks that a grant has deleted its next-waiter row. That row would expire before checkRows could see it.
-func (c *trial) checkLeftLine() {
+// checkNextWaiterDeleted checks that a grant has deleted its next-waiter row. That row would expire before checkRows
+// could see it.
+func (c *trial) checkNextWaiterDeleted() {
 	for name, waiter := range c.nextWaiters() {
 		holder, _ := c.db.Get(c.t.Context(), name)
 		assert.NotEqual(c, holder.Owner, waiter.Owner, "no row left behind: the holder is still next in line")

@@ -269,7 +269,7 @@ func (c *trial) holding(live func() bool, f func()) {
 	c.mark(&c.workBegan)
 	c.note("the work begins")
 	c.enter(subject, live)
-	c.checkLeftLine()
+	c.checkNextWaiterDeleted()
 	f()
 	if !c.way.transacts || !c.db.oneWriter {
 		c.contend()

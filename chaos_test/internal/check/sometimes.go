@@ -10,10 +10,10 @@ import (
 	"github.com/aaravsoft/leasehold/chaos_test/internal/history"
 )
 
-// These events can occur only with some stores. Kept needs next-waiter rows, and Passed needs handoffs.
+// These events can occur only with some stores. Kept needs next-waiter rows, and HandedOff needs handoffs.
 const (
-	Kept   = "a free lock was kept for another process"
-	Passed = "a lock was passed on inside a process"
+	Kept      = "a free lock was kept for another process"
+	HandedOff = "a lock was handed off inside a process"
 )
 
 // Branches counts how often certain rare events have occurred in a run. An event that occurs in none of many runs has
@@ -37,8 +37,8 @@ func Branches(h history.History) map[string]int {
 		"a lock was broken by an operator":                           0,
 		"a grant was given back, unconfirmed or too late":            0,
 		"a refusal named a row that its own client had given up":     0,
-		Kept:   0,
-		Passed: 0,
+		Kept:      0,
+		HandedOff: 0,
 	}
 	b := branches{n: n, unclear: map[string]bool{}, granted: map[string]bool{}, released: map[string]string{}, last: map[string]string{}, called: map[call]time.Duration{}, lost: map[call]bool{}}
 	for _, e := range h.Events {
@@ -152,7 +152,7 @@ func (b *branches) seeResponse(e history.Event) {
 
 func (b *branches) grant(e history.Event) {
 	if e.From != "" {
-		b.n[Passed]++
+		b.n[HandedOff]++
 	} else if before := b.last[e.Name]; before != "" && before != e.Owner && b.released[before] == "" {
 		b.n["a row was taken over at its expiry"]++
 	}

@@ -54,7 +54,7 @@ func TestWaiting(t *testing.T) {
 		r.hold("web1/1", time.Hour)
 		time.AfterFunc(10*time.Second, func() {
 			synctest.Wait()            // a request of this moment must not come between the next two lines
-			r.rows.Step(2 * time.Hour) // the row and our place in line expire
+			r.rows.Step(2 * time.Hour) // the lock's row and our next-waiter row expire
 			r.hold("web2/1", 20*time.Second)
 		})
 		require.NoError(t, r.runWith(&fakeProcess{}))
@@ -147,10 +147,10 @@ func TestOnlyARunFarBackInTheLineHangsUp(t *testing.T) {
 		hangUps int32
 	}{
 		"far back":                  {[]error{far}, 1},
-		"far back in two lines":     {[]error{far, far}, 1},
+		"far back for two slots":    {[]error{far, far}, 1},
 		"next, and it polls slowly": {[]error{&store.HeldError{Next: true, Again: 4 * time.Second}}, 0},
 		"second in line":            {[]error{near}, 0},
-		"next in the second line":   {[]error{far, next}, 0},
+		"next for the second slot":  {[]error{far, next}, 0},
 		"granted the second slot":   {[]error{far, nil}, 0},
 		"the store is unavailable":  {[]error{store.ErrUnavailable}, 0},
 	} {
