@@ -81,6 +81,8 @@ func (p *busyPools) index(pool any) int {
 // compares only the other fields of such a wrapper, which normally include the pool itself.
 func samePool(a, b reflect.Value) bool {
 	switch {
+	case !a.IsValid() || !b.IsValid(): // a nil pool, which the transaction rejects later
+		return a.IsValid() == b.IsValid()
 	case a.Comparable() || b.Comparable():
 		return a.Equal(b)
 	case a.Type() != b.Type():

@@ -32,3 +32,28 @@ func ExampleDoTx() {
 		log.Print("the payment was rolled back: ", err)
 	}
 }
+
+func ExampleDoTxUnder() {
+	ctx := context.Background()
+	pool, err := pgxpool.New(ctx, os.Getenv("DATABASE_URL"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer pool.Close()
+
+	guard, err := mutex.Lock(ctx, "invoice/42")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer guard.Unlock()
+
+	// Work that needs the lock but no transaction goes here, with guard.Context().
+
+	err = mutexpgx.DoTxUnder(guard, pool, func(ctx context.Context, tx pgx.Tx) error { // commits, and then unlocks
+		_, err := tx.Exec(ctx, "UPDATE invoices SET paid = 1 WHERE id = 42")
+		return err
+	})
+	if err != nil {
+		log.Print(err)
+	}
+}

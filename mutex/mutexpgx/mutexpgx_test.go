@@ -108,12 +108,21 @@ func TestDoTx(t *testing.T) {
 			}
 			require.Equal(t, []pgx.TxIsoLevel{pgx.ReadCommitted, "", pgx.RepeatableRead, pgx.Serializable}, db.levels)
 		},
+		"an unlocked guard begins nothing, even if the database ignores the context": func(t *testing.T, kit *mutextest.Kit, db *fake) {
+			guard, err := kit.Client.Lock(t.Context(), "job")
+			require.NoError(t, err)
+			require.NoError(t, mutexpgx.DoTxUnder(guard, db, nothing))
+			require.ErrorIs(t, mutexpgx.DoTxUnder(guard, db, nothing), mutex.ErrUnlocked)
+			require.Len(t, db.levels, 1)
+		},
 		"without the lock, or with bad input, nothing begins": func(t *testing.T, kit *mutextest.Kit, db *fake) {
 			kit.Hold("job")
 			require.ErrorIs(t, mutexpgx.DoTx(t.Context(), kit.Client, db, "job", nothing, mutex.WithWait(0)), mutex.ErrHeld)
 			require.ErrorIs(t, mutexpgx.DoTx(t.Context(), nil, db, "job", nothing), mutex.ErrInvalid)
 			require.ErrorIs(t, mutexpgx.DoTx(t.Context(), kit.Client, nil, "job", nothing), mutex.ErrInvalid)
+			require.ErrorIs(t, mutexpgx.DoTx(t.Context(), kit.Client, (*pgx.Conn)(nil), "job", nothing), mutex.ErrInvalid)
 			require.ErrorIs(t, mutexpgx.DoTx(t.Context(), kit.Client, db, "job", nil), mutex.ErrInvalid)
+			require.ErrorIs(t, mutexpgx.DoTxUnder(nil, db, nothing), mutex.ErrInvalid)
 			require.Empty(t, db.ends)
 		},
 	} {
