@@ -41,3 +41,53 @@ func testPay(t *testing.T) {
 func Example() {
 	_ = testPay // in your code it is TestPay, and "go test" calls it
 }
+
+// testTwoInstances pays on a second instance while the first one is still paying.
+func testTwoInstances(t *testing.T) {
+	kit := mutextest.New(t, mutex.Config{})
+	second, err := mutex.New(kit.Client.Store(), mutex.Config{NoBreaker: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer second.Close(context.Background())
+
+	err = pay(t.Context(), kit.Client, func(context.Context) {
+		err := pay(t.Context(), second, func(context.Context) { t.Error("charged twice") })
+		if !errors.Is(err, mutex.ErrHeld) {
+			t.Errorf("got %v, want ErrHeld", err)
+		}
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+// A second instance of your service is another client on the kit's store. Outage and Lose apply to both clients.
+func Example_secondInstance() {
+	_ = testTwoInstances // in your code it is TestTwoInstances
+}
+
+// testFullSemaphore occupies every slot before the code under test asks for one.
+func testFullSemaphore(t *testing.T) {
+	const limit = 3
+	vendor := mutextest.New(t, mutex.Config{}).Client.Counted("vendor", limit)
+	for range limit {
+		slot, err := vendor.Lock(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer slot.Unlock()
+	}
+
+	err := vendor.Do(t.Context(), func(context.Context) error {
+		return errors.New("called without a slot")
+	}, mutex.WithWait(10*time.Millisecond))
+	if !errors.Is(err, mutex.ErrHeld) {
+		t.Errorf("got %v, want ErrHeld", err)
+	}
+}
+
+// Hold occupies only the first slot of a semaphore. To fill the semaphore, lock it once for each slot.
+func Example_fullSemaphore() {
+	_ = testFullSemaphore // in your code it is TestFullSemaphore
+}

@@ -197,7 +197,36 @@ func TestMistakesFailTheTest(t *testing.T) {
 	}
 }
 
-func TestTheExample(t *testing.T) { synctest.Test(t, testPay) }
+func TestTheExamples(t *testing.T) {
+	for _, example := range []func(*testing.T){testPay, testTwoInstances, testFullSemaphore} {
+		synctest.Test(t, example)
+	}
+}
+
+func TestLoseReachesEveryClientOnTheStore(t *testing.T) {
+	kit := mutextest.New(t, mutex.Config{})
+	second, err := mutex.New(kit.Client.Store(), mutex.Config{NoBreaker: true})
+	require.NoError(t, err)
+	defer second.Close(context.Background())
+
+	for _, locks := range []*mutex.Client{kit.Client, second} {
+		job, err := locks.Lock(t.Context(), "job")
+		require.NoError(t, err)
+		release := kit.Hold("vendor") // so that the client's slot has another name than the semaphore
+		slot, err := locks.Counted("vendor", 2).Lock(t.Context())
+		require.NoError(t, err)
+
+		kit.Lose("job")
+		require.ErrorIs(t, context.Cause(job.Context()), mutex.ErrLost)
+		require.NoError(t, slot.Err())
+		kit.Lose("vendor")
+		require.ErrorIs(t, context.Cause(slot.Context()), mutex.ErrLost)
+
+		job.Unlock()
+		slot.Unlock()
+		release()
+	}
+}
 
 func TestHandles(t *testing.T) {
 	kit := mutextest.New(t, mutex.Config{})

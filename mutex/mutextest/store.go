@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,14 +17,43 @@ import (
 type faulty struct {
 	*memory.Store
 	outages atomic.Int64 // the number of outages in progress
+
+	mu      sync.Mutex
+	clients []client // kit.Client, and any that a test has created on its store
+}
+
+// client is the part of a mutex.Client that [Kit.Lose] needs.
+type client struct {
 	lose    func(owner string)
 	slotsOf func(semaphore string) []string
 }
 
 // ReportLosses implements [link.LossReporter].
 func (f *faulty) ReportLosses(lose func(owner string), slotsOf func(semaphore string) []string) {
-	f.lose = lose
-	f.slotsOf = slotsOf
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.clients = append(f.clients, client{lose: lose, slotsOf: slotsOf})
+}
+
+func (f *faulty) allClients() []client {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.clients)
+}
+
+// lose tells the client that holds a lock with this owner ID that it has lost the lock. The other clients ignore it.
+func (f *faulty) lose(owner string) {
+	for _, c := range f.allClients() {
+		c.lose(owner)
+	}
+}
+
+// slotsOf returns the names of the slots that the clients hold in a semaphore.
+func (f *faulty) slotsOf(semaphore string) (slots []string) {
+	for _, c := range f.allClients() {
+		slots = append(slots, c.slotsOf(semaphore)...)
+	}
+	return slots
 }
 
 // Passes implements [store.Passer], which handles need.
