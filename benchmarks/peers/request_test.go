@@ -11,11 +11,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/aaravsoft/leasehold/internal/testkit/mysqltest"
 	"github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/mutex/mutexpgx"
 	"github.com/aaravsoft/leasehold/store/mysql"
 )
 
@@ -31,7 +34,14 @@ func BenchmarkRequest(b *testing.B) {
 	b.Run("postgres", func(b *testing.B) {
 		url := startPostgres(b).at(b, 0)
 		s := newShop(b, "pgx", url, "$1")
-		s.compare(b, s.withoutLock, s.withXactLock, s.withRueidislock(b, redis), s.withLeasehold(openClient(b, url)))
+		locks := openClient(b, url)
+		s.compare(b,
+			column{"no lock", s.withoutLock},
+			column{"advisory lock", s.withXactLock},
+			column{"rueidislock", s.withRueidislock(b, redis)},
+			column{"leasehold", s.withLeasehold(locks)},
+			column{"leasehold with pgx", s.withLeaseholdAndPgx(b, locks, url)},
+		)
 	})
 
 	b.Run("mysql", func(b *testing.B) {
@@ -45,12 +55,23 @@ func BenchmarkRequest(b *testing.B) {
 		defer locks.Close(context.Background())
 
 		s := newShop(b, "mysql", dsn, "?")
-		s.compare(b, s.withoutLock, s.withGetLock, s.withRueidislock(b, redis), s.withLeasehold(locks))
+		s.compare(b,
+			column{"no lock", s.withoutLock},
+			column{"advisory lock", s.withGetLock},
+			column{"rueidislock", s.withRueidislock(b, redis)},
+			column{"leasehold", s.withLeasehold(locks)},
+		)
 	})
 }
 
 // A request updates one invoice under the lock with the given name.
 type request func(ctx context.Context, name string, invoice int) error
+
+// A column is one kind of request, with its title in the results.
+type column struct {
+	title   string
+	request request
+}
 
 // shop is an application that has one invoice for each caller.
 type shop struct {
@@ -79,25 +100,30 @@ func newShop(b *testing.B, driver, dsn, placeholder string) *shop {
 }
 
 // compare prints the median latency and throughput of each kind of request.
-func (s *shop) compare(b *testing.B, requests ...request) {
+func (s *shop) compare(b *testing.B, columns ...column) {
+	head := []string{"callers"}
+	for _, c := range columns {
+		head = append(head, c.title)
+	}
+
 	var rows [][]string
 	for _, callers := range []int{1, manyCallers} {
-		for _, r := range requests {
-			s.serve(b, r, callers) // opens the connections
+		for _, c := range columns {
+			s.serve(b, c.request, callers) // opens the connections
 		}
 
-		latencies := make([][]float64, len(requests))
-		rates := make([][]float64, len(requests))
+		latencies := make([][]float64, len(columns))
+		rates := make([][]float64, len(columns))
 		for range turns {
-			for i, r := range requests {
-				latency, perSecond := s.serve(b, r, callers)
+			for i, c := range columns {
+				latency, perSecond := s.serve(b, c.request, callers)
 				latencies[i] = append(latencies[i], latency)
 				rates[i] = append(rates[i], perSecond)
 			}
 		}
 
 		row := []string{fmt.Sprint(callers)}
-		for i := range requests {
+		for i := range columns {
 			row = append(row, fmt.Sprintf("%.2f ms, %.0f/s", 1000*median(latencies[i]), median(rates[i])))
 		}
 		rows = append(rows, row)
@@ -106,7 +132,7 @@ func (s *shop) compare(b *testing.B, requests ...request) {
 	var paid int64
 	require.NoError(b, s.db.QueryRowContext(b.Context(), "SELECT SUM(paid) FROM invoices").Scan(&paid))
 	require.Equal(b, s.requests.Load(), paid, "every request has committed")
-	printTable(b, []string{"callers", "no lock", "advisory lock", "rueidislock", "leasehold"}, rows)
+	printTable(b, head, rows)
 }
 
 // serve runs requests for one turn, each with a new name. It returns their median time in seconds, and their rate.
@@ -208,6 +234,29 @@ func (s *shop) withLeasehold(locks *mutex.Client) request {
 
 		return guard.DoTx(s.db, func(ctx context.Context, tx *sql.Tx) error {
 			_, err := tx.ExecContext(ctx, s.updateSQL, invoice)
+			return err
+		})
+	}
+}
+
+// withLeaseholdAndPgx is the handler of docs/postgresql.md, which uses pgx without database/sql.
+func (s *shop) withLeaseholdAndPgx(b *testing.B, locks *mutex.Client, url string) request {
+	config, err := pgxpool.ParseConfig(url)
+	require.NoError(b, err)
+	config.MaxConns = appConns
+	pool, err := pgxpool.NewWithConfig(b.Context(), config)
+	require.NoError(b, err)
+	b.Cleanup(pool.Close)
+
+	return func(ctx context.Context, name string, invoice int) error {
+		guard, err := locks.Lock(ctx, name, mutex.WithWait(2*time.Second))
+		if err != nil {
+			return err
+		}
+		defer guard.Unlock()
+
+		return mutexpgx.DoTxUnder(guard, pool, func(ctx context.Context, tx pgx.Tx) error {
+			_, err := tx.Exec(ctx, s.updateSQL, invoice)
 			return err
 		})
 	}
