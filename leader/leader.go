@@ -38,7 +38,11 @@ var termBackoff = backoff.Restarts
 // the panic continue.
 //
 // Run accepts the options of [mutex.Client.Lock], and always adds [mutex.WithStandby]. Use [mutex.WithMetadata] to set
-// the [Term.Note] that observers see. With [mutex.WithoutCancel], canceling ctx does not end a term that has begun.
+// the [Term.Note] that observers see.
+//
+// To let the leader finish its current batch of work on shutdown, pass [mutex.WithoutCancel]. Canceling ctx then does not
+// end a term that has begun, so lead must check ctx between batches, and give each batch a timeout. It should also log the
+// error of its last batch, because Run logs nothing after ctx has been canceled. See docs/recipes.md for a sample.
 //
 // Run keeps waiting through a database outage. If the client has worked before, Run also waits while the table or a
 // permission is missing, as happens during a restore. It returns nil once ctx has been canceled and the process has

@@ -20,6 +20,8 @@ func TestPrintedSamples(t *testing.T) {
 	pace.SkipUnlessExhaustive(t) // it needs a compiler
 	printed := strings.NewReplacer(
 		"WORKER", samplesBelow(t, "docs/recipes.md", "Partitions")[0],
+		"VENDOR", samplesBelow(t, "docs/recipes.md", "Semaphore")[1],
+		"TOKEN", samplesBelow(t, "docs/recipes.md", "Refreshing a shared token")[0],
 		"README", settleIn(t, read(t, "README.md")),
 		"TUTORIAL", settleIn(t, read(t, tutorialPage)),
 		"GODOC", settleIn(t, uncommented(t, "mutex/client_default.go")),
@@ -27,9 +29,11 @@ func TestPrintedSamples(t *testing.T) {
 		"PACKAGE_MIDDLEWARE", middlewareIn(t, uncommented(t, "mutex/mutexhttp/middleware.go")),
 	).Replace(printedSamples)
 
-	out := testPrinted(t, ".", printed, "worker_test.go", "handler_test.go")
+	out := testPrinted(t, ".", printed, "worker_test.go", "handler_test.go", "vendor_test.go", "token_test.go")
 	require.Contains(t, out, "--- PASS: TestWorker")
 	require.Contains(t, out, "--- PASS: TestHandler")
+	require.Contains(t, out, "--- PASS: TestVendor")
+	require.Contains(t, out, "--- PASS: TestToken")
 }
 
 // TestPrintedIntegrations is like TestPrintedSamples, for the samples that need a scheduler or a router.
@@ -59,11 +63,15 @@ func TestPrintedTransactions(t *testing.T) {
 		"BILLING", samplesBelow(t, "docs/jobs.md", "Bill each tenant")[0],
 		"INTX", nested[0],
 		"SEPARATELY", nested[1],
+		"OUTBOX", samplesBelow(t, "docs/recipes.md", "Stopping gracefully")[0],
+		"SETTLE", patient.Replace(settleIn(t, read(t, "docs/postgresql.md"))),
 	).Replace(printedTransactions)
 
-	out := testPrinted(t, ".", printed, "billing_test.go", "postgres_test.go")
+	out := testPrinted(t, ".", printed, "billing_test.go", "postgres_test.go", "outbox_test.go", "pgx_test.go")
 	require.Contains(t, out, "--- PASS: TestBilling")
 	require.Contains(t, out, "--- PASS: TestAuditRow")
+	require.Contains(t, out, "--- PASS: TestOutbox")
+	require.Contains(t, out, "--- PASS: TestPgxHandler")
 }
 
 // testPrinted runs files of testdata/printed on the declarations, with the dependencies of the module in moduleDir.
@@ -81,6 +89,13 @@ const printedSamples = `
 func worker(ctx context.Context, locks *mutex.Client, names []string, consume func(context.Context, string) error) error {
 	WORKER
 }
+
+func limited(ctx context.Context, locks *mutex.Client, callVendor func(context.Context) error) error {
+	VENDOR
+	return err
+}
+
+TOKEN
 
 var handlers = map[string]http.HandlerFunc{
 	"readme":   README,
@@ -123,6 +138,13 @@ func separately(ctx context.Context, locks *mutex.Client, audit func(context.Con
 	SEPARATELY
 	return err
 }
+
+func outbox(ctx context.Context, locks *mutex.Client, sendBatch func(context.Context, *sql.Tx) error) error {
+	OUTBOX
+	return err
+}
+
+var settle = SETTLE
 `
 
 // withImports makes a file of the declarations.
@@ -139,7 +161,7 @@ func withImports(t *testing.T, declarations string) string {
 
 // samplesBelow returns the Go code blocks that follow a heading of a page.
 func samplesBelow(t *testing.T, page, heading string) []string {
-	_, rest, _ := strings.Cut(read(t, page), "\n## "+heading)
+	_, rest, _ := strings.Cut(read(t, page), "## "+heading)
 	blocks := goBlocks(rest)
 	require.NotEmpty(t, blocks, "%s has no sample below %q", page, heading)
 	return blocks
