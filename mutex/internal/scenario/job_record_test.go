@@ -271,6 +271,29 @@ func (s escaping) List(ctx context.Context, prefix string) iter.Seq2[store.Lease
 	return s.Store.List(ctx, url.PathEscape(prefix))
 }
 
+func (s escaping) Finish(ctx context.Context, c store.Claim, hold time.Duration) (store.Lease, error) {
+	c.Name = url.PathEscape(c.Name)
+	return s.Store.Finish(ctx, c, hold)
+}
+
+func TestLongHistoryBehindAWrapperThatChangesNames(t *testing.T) {
+	for name, wrap := range map[string]func(*memory.Store) store.Store{
+		"a prefix": func(m *memory.Store) store.Store { return tenant{m} },
+		"escapes":  func(m *memory.Store) store.Store { return escaping{m} },
+	} {
+		bubble(t, name, func(t *testing.T) {
+			r := newRig(t)
+			locks := r.on(wrap(r.mem), Config{})
+			require.True(t, startHourly(t, locks))
+			require.NoError(t, locks.Do(t.Context(), "other", works(0, nil), WithHistory(400*24*time.Hour)))
+
+			time.Sleep(store.MaxHold)
+			assert.Equal(t, []string{"succeeded 0s"}, told(history(t, locks, "job")))
+			assert.Equal(t, []string{"succeeded 0s"}, told(history(t, locks, "other")))
+		})
+	}
+}
+
 func TestDefaultHistoryOnStoresOfUsers(t *testing.T) {
 	same := func(m *memory.Store) store.Store { return listsRecords{m} }
 	allowing := func(allowed func(name string) bool) func(*memory.Store) store.Store {
