@@ -101,3 +101,56 @@ func (r jobRound) measure(b *testing.B, wantRun bool) time.Duration {
 	require.NoError(b, locks.Close(b.Context()))
 	return took
 }
+
+// BenchmarkRepeatAndMissedTick shows that neither call takes longer with 10,000 jobs in the table than with 10. Each size has a
+// PostgreSQL server of its own, and the two take turns.
+func BenchmarkRepeatAndMissedTick(b *testing.B) {
+	schedule := dailySince{time.Now().Add(-100*24*time.Hour - time.Hour).Round(0)}
+	latest := schedule.Next(time.Now()).Add(-24 * time.Hour)
+	nothing := func(context.Context) error { return nil }
+	start := func(ctx context.Context, locks *mutex.Client, name string) (bool, error) {
+		return locks.OncePerTick(ctx, name, schedule, nothing)
+	}
+
+	clients := map[int]*mutex.Client{}
+	for _, jobs := range []int{10, 10_000} {
+		st := meteredPostgres(b).store(b)
+		for group := range jobs / 10 {
+			jobRound{store: st, start: start, prefix: fmt.Sprint("job ", group), tenants: 10}.measure(b, true)
+		}
+
+		locks, err := mutex.New(st, mutex.Config{})
+		require.NoError(b, err)
+		defer locks.Close(b.Context())
+		clients[jobs] = locks
+	}
+
+	const name = "job 0/5"
+	for method, call := range map[string]func(*mutex.Client) error{
+		"WithRepeat": func(locks *mutex.Client) error {
+			_, err := locks.OncePerTick(b.Context(), name, schedule, nothing, mutex.WithRepeat(latest))
+			return err
+		},
+		"MissedTick": func(locks *mutex.Client) error {
+			_, _, err := locks.MissedTick(b.Context(), name, schedule, time.Minute)
+			return err
+		},
+	} {
+		b.Run(method, func(b *testing.B) {
+			took := map[int]time.Duration{}
+			for b.Loop() {
+				for jobs, locks := range clients {
+					began := time.Now()
+					require.NoError(b, call(locks))
+					took[jobs] += time.Since(began)
+				}
+			}
+
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(float64(took[10_000])/float64(took[10]), "ratio")
+			for jobs := range clients {
+				b.ReportMetric(took[jobs].Seconds()*1000/float64(b.N), fmt.Sprint(jobs, "-jobs-ms"))
+			}
+		})
+	}
+}

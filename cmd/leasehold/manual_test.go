@@ -34,13 +34,15 @@ func shellWords(line string) []string {
 }
 
 // invocations returns the arguments of every call of the CLI in the shell samples of a page. It replaces the placeholder
-// for a time zone, as a reader would.
+// for a time zone, as a reader would, and the variable of a loop, as a shell would.
 func invocations(t *testing.T, page string) (all [][]string) {
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)
+
+	values := strings.NewReplacer("YOUR_ZONE", "Europe/Berlin", "${day}", "2027-01-05")
 	for _, block := range shellBlock.FindAllStringSubmatch(strings.ReplaceAll(string(text), "\r\n", "\n"), -1) {
 		for _, found := range invocation.FindAllStringSubmatch(block[1], -1) {
-			all = append(all, shellWords(strings.ReplaceAll(found[1], "YOUR_ZONE", "Europe/Berlin")))
+			all = append(all, shellWords(values.Replace(found[1])))
 		}
 	}
 	return all

@@ -30,7 +30,9 @@ func TestCommandsForJobs(t *testing.T) {
 		"the zone must be replaced":         replaceZone,
 		"a tick that is taken is repeated":  repeatTakenTick,
 		"a tick that is free is repeated":   repeatFreeTick,
+		"several days are repeated":         repeatSeveralDays,
 		"a run by hand leaves a tick free":  leaveTickFree,
+		"Nagios learns the reason":          alertInNagios,
 		"a future tick is skipped":          skipFutureTick,
 		"a job is added without a run":      addJob,
 		"a schedule is changed":             changeSchedule,
@@ -43,7 +45,7 @@ func TestCommandsForJobs(t *testing.T) {
 // jobCommands are the commands of docs/jobs.md.
 type jobCommands struct {
 	setup, cronLine, retryLine, alert string
-	repeatLast, repeatOlder           string
+	nagios, repeatOne, repeatDays     string
 	skip, change, pause, resume       string
 }
 
@@ -52,21 +54,22 @@ func readJobCommands(t *testing.T) jobCommands {
 	block := func(after string) string { return excerpt(t, page, "(?s)"+after+".*?```sh\n(.*?)```") }
 	pause, resume, _ := strings.Cut(block("## Pause a job"), "\n")
 	return jobCommands{
-		setup:       block("# Scheduled jobs"),
-		cronLine:    excerpt(t, page, `(?m)^0 3 \* \* \* +(.*)`),
-		retryLine:   excerpt(t, page, `(?m)^\*/15 3-6 \* \* \* +(.*)`),
-		alert:       excerpt(t, page, `\$ (leasehold check report .*)`),
-		repeatLast:  block("### Repeat a job by hand"),
-		repeatOlder: block("an older one"),
-		skip:        block("### Skip a tick"),
-		change:      block("### Change a schedule"),
-		pause:       pause,
-		resume:      resume,
+		setup:      block("# Scheduled jobs"),
+		cronLine:   excerpt(t, page, `(?m)^0 3 \* \* \* +(.*)`),
+		retryLine:  excerpt(t, page, `(?m)^\*/15 3-6 \* \* \* +(.*)`),
+		alert:      excerpt(t, page, `\$ (leasehold check report .*)`),
+		nagios:     block("Nagios"),
+		repeatOne:  block("### Repeat a tick"),
+		repeatDays: block("For several days"),
+		skip:       block("### Skip a tick"),
+		change:     block("### Change a schedule"),
+		pause:      pause,
+		resume:     resume,
 	}
 }
 
 func replaceZone(t *testing.T, m machine) {
-	for _, line := range []string{m.cronLine, m.retryLine, m.alert, m.repeatLast, m.skip, m.change} {
+	for _, line := range []string{m.cronLine, m.retryLine, m.alert, m.repeatOne, m.skip, m.change} {
 		schedule := excerpt(t, line, `'(CRON_TZ=.*?)'`)
 		pasted := strings.Replace(line, schedule, "CRON_TZ=YOUR_ZONE @daily", 1) // the machine does not replace this
 		require.Contains(t, schedule, "YOUR_ZONE")
@@ -84,32 +87,56 @@ func repeatTakenTick(t *testing.T, m machine) {
 	m.expect(t, 1, m.alert)
 
 	for range 2 {
-		assert.Empty(t, m.expect(t, 75, m.repeatLast))
 		assert.Equal(t, ranFor(m.tick), m.repeat(t, m.tick))
 		m.run(t, m.alert)
 	}
 
 	m.run(t, m.pause)
 	m.run(t, m.resume)
-	assert.Empty(t, m.run(t, m.cronLine), "neither a run by hand nor a pause reopens the tick")
+	assert.Empty(t, m.run(t, m.cronLine), "neither a repetition nor a pause reopens the tick")
 }
 
 func repeatFreeTick(t *testing.T, m machine) {
 	m.expect(t, 1, failing(m.retryLine))
 	m.expect(t, 1, m.alert)
 
-	assert.Equal(t, ranFor(m.tick), m.run(t, m.repeatLast))
+	assert.Equal(t, ranFor(m.tick), m.repeat(t, m.tick))
 	m.run(t, m.alert)
-	assert.Empty(t, m.expect(t, 75, m.repeatLast))
 	assert.Empty(t, m.run(t, m.retryLine))
 }
 
+func repeatSeveralDays(t *testing.T, m machine) {
+	first, second := m.tick.AddDate(0, 0, -2), m.tick.AddDate(0, 0, -1)
+	loop := strings.NewReplacer(
+		"2027-01-03", first.Format(time.DateOnly),
+		"2027-01-04", second.Format(time.DateOnly),
+		"2027-01-05", m.tick.Format(time.DateOnly),
+		"T03:00:00+01:00", m.tick.Format("T15:04:05Z"),
+	).Replace(m.repeatDays)
+
+	m.run(t, failing(loop))
+	assert.Equal(t, 1, strings.Count(m.run(t, "leasehold history report"), "failed"), "the loop stops at a failure")
+
+	for range 2 {
+		assert.Equal(t, ranFor(first)+ranFor(second)+ranFor(m.tick), m.run(t, loop))
+		m.run(t, m.alert)
+	}
+}
+
+func alertInNagios(t *testing.T, m machine) {
+	assert.Contains(t, m.expect(t, 2, m.nagios), "has not succeeded")
+	m.run(t, m.cronLine)
+	assert.Contains(t, m.run(t, m.nagios), "which covers the tick")
+	assert.Contains(t, m.expect(t, 2, "LEASEHOLD_PASSWORD_FILE=missing "+m.nagios), "missing")
+}
+
 func leaveTickFree(t *testing.T, m machine) {
-	m.repeat(t, m.tick)
+	byHand := "LEASEHOLD_TICK=" + m.tick.Format(time.RFC3339) + " leasehold run report -- /usr/local/bin/report"
+	m.run(t, byHand)
 	m.expect(t, 1, m.alert) // the job has no history yet
 
 	m.expect(t, 1, failing(m.retryLine))
-	m.repeat(t, m.tick)
+	assert.Equal(t, ranFor(m.tick), m.run(t, byHand))
 	m.run(t, m.alert)
 	assert.Equal(t, ranFor(m.tick), m.run(t, m.retryLine))
 }
@@ -154,10 +181,10 @@ func changeSchedule(t *testing.T, m machine) {
 	assert.Equal(t, ranFor(next.Add(2*time.Hour)), m.withTick(next).run(t, edited.Replace(m.cronLine)))
 }
 
-// repeat runs the job by hand for a tick, and returns its output.
+// repeat repeats a tick, and returns the job's output.
 func (m machine) repeat(t *testing.T, tick time.Time) string {
-	printed := excerpt(t, m.repeatOlder, `TICK=(\S+)`)
-	return m.run(t, strings.Replace(m.repeatOlder, printed, tick.Format(time.RFC3339), 1))
+	printed := excerpt(t, m.repeatOne, `--repeat (\S+)`)
+	return m.run(t, strings.Replace(m.repeatOne, printed, tick.Format(time.RFC3339), 1))
 }
 
 // failing returns a line whose job fails.

@@ -22,6 +22,7 @@ func TestPrintedSamples(t *testing.T) {
 		"WORKER", samplesBelow(t, "docs/recipes.md", "Partitions")[0],
 		"VENDOR", samplesBelow(t, "docs/recipes.md", "Semaphore")[1],
 		"TOKEN", samplesBelow(t, "docs/recipes.md", "Refreshing a shared token")[0],
+		"ALERT", samplesBelow(t, "docs/jobs.md", "Alert on a missed run")[0],
 		"README", settleIn(t, read(t, "README.md")),
 		"TUTORIAL", settleIn(t, read(t, tutorialPage)),
 		"GODOC", settleIn(t, uncommented(t, "mutex/client_default.go")),
@@ -29,7 +30,8 @@ func TestPrintedSamples(t *testing.T) {
 		"PACKAGE_MIDDLEWARE", middlewareIn(t, uncommented(t, "mutex/mutexhttp/middleware.go")),
 	).Replace(printedSamples)
 
-	out := testPrinted(t, ".", printed, "worker_test.go", "handler_test.go", "vendor_test.go", "token_test.go")
+	out := testPrinted(t, ".", printed, "worker_test.go", "handler_test.go", "vendor_test.go", "token_test.go", "alert_test.go")
+	require.Contains(t, out, "--- PASS: TestAlert")
 	require.Contains(t, out, "--- PASS: TestWorker")
 	require.Contains(t, out, "--- PASS: TestHandler")
 	require.Contains(t, out, "--- PASS: TestVendor")
@@ -96,6 +98,10 @@ func limited(ctx context.Context, locks *mutex.Client, callVendor func(context.C
 }
 
 TOKEN
+
+func alert(ctx context.Context, locks *mutex.Client, schedule mutex.Schedule) {
+	ALERT
+}
 
 var handlers = map[string]http.HandlerFunc{
 	"readme":   README,

@@ -29,12 +29,12 @@
 //   - record.go and pause.go define the formats of records and pauses. Package redact removes their credentials.
 //   - recorder.go writes records, with pacer.go for outages, prune.go for old records, and support.go for stores that
 //     do not support them.
-//   - history.go reads records, and run.go describes one run. history_slots.go joins the slots of a job, and
-//     history_overview.go reads many jobs at once.
+//   - history.go reads records, and run.go describes one run. history_failure.go decides how long a failure lasts,
+//     history_slots.go joins the slots of a job, and history_overview.go reads many jobs at once.
 //   - slots.go decides which names are the slots of a job.
 //   - operator.go pauses and resumes one name, and operator_slots.go does so for all slots of a job. operator_records.go
 //     adds the operator's actions to the history.
 //   - tick.go finds the tick of a schedule to which a start belongs, and tick_row.go defines the row that marks it as taken.
-//     tick_refusal.go describes a start that does not get its tick.
+//     tick_refusal.go describes a start that does not get its tick, and tick_done.go decides whether a tick was missed.
 //   - skip.go decides why a start is skipped, and jobs.go has the other rules that package mutex and the CLI share.
 package jobs

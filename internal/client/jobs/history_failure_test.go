@@ -40,6 +40,71 @@ func TestFailureLastsUntilASuccessHasBegunAfterIt(t *testing.T) {
 	}
 }
 
+func TestFailureLastsUntilItsOwnTickOrALaterOneHasSucceeded(t *testing.T) {
+	today := time.Now().Truncate(time.Hour)
+	scheduled := func(day int, outcome Outcome) Run {
+		return Run{Name: "sync", Tick: today.AddDate(0, 0, day), Outcome: outcome, TTL: time.Hour}
+	}
+	repeated := func(day int, outcome Outcome) Run {
+		r := scheduled(day, outcome)
+		r.Repeat = true
+		return r
+	}
+	manual := func(day int, outcome Outcome) Run { // a stored record may lack the field Repeat
+		return Run{Name: "sync", Tick: today.AddDate(0, 0, day), Outcome: outcome}
+	}
+	withoutTick := Run{Name: "sync", Outcome: Succeeded}
+	many := func(r Run) []Run { return slices.Repeat([]Run{r}, 3*Kept) }
+	one := func(runs ...Run) []Run { return runs }
+	oldTicks := many(repeated(-3, Succeeded))
+
+	for name, c := range map[string]struct {
+		oldestFirst []Run
+		want        Outcome
+	}{
+		"an earlier tick":             {one(scheduled(0, Failed), repeated(-1, Succeeded)), Failed},
+		"an earlier tick by hand":     {one(scheduled(0, Failed), manual(-1, Succeeded)), Failed},
+		"its own tick":                {one(scheduled(0, Failed), repeated(0, Succeeded)), ""},
+		"a later tick":                {one(repeated(-2, Failed), repeated(-1, Succeeded)), ""},
+		"a run without a tick":        {one(scheduled(0, Failed), withoutTick), ""},
+		"an edited schedule":          {one(scheduled(0, Failed), scheduled(-1, Succeeded)), ""},
+		"a clock that was ahead":      {one(scheduled(365, Failed), scheduled(0, Succeeded)), ""},
+		"behind another failure":      {one(scheduled(0, Lost), repeated(-2, Failed), repeated(-1, Succeeded)), Lost},
+		"many ticks after a failure":  {slices.Concat(one(scheduled(0, Failed)), oldTicks), Failed},
+		"many ticks after a crash":    {slices.Concat(one(scheduled(0, Running)), oldTicks), Unfinished},
+		"many after a repetition":     {slices.Concat(one(scheduled(-1, Succeeded), repeated(0, Stopped)), oldTicks), Stopped},
+		"many failures in between":    {slices.Concat(one(scheduled(0, Lost)), many(repeated(-3, Failed)), oldTicks), Lost},
+		"while it is being repeated":  {slices.Concat(one(scheduled(0, Failed)), oldTicks, one(repeated(0, Running))), Failed},
+		"many ticks after the repair": {slices.Concat(one(scheduled(0, Failed)), oldTicks, one(repeated(0, Succeeded)), oldTicks), ""},
+		"many crashes":                {many(scheduled(0, Running)), Unfinished},
+	} {
+		t.Run(name, func(t *testing.T) {
+			st := memory.New()
+			for i, r := range c.oldestFirst {
+				r.Owner = store.NewOwner("web")
+				r.Began = today.Add(time.Duration(i) * time.Millisecond)
+				_, err := st.Acquire(t.Context(), r.claim(time.Hour))
+				require.NoError(t, err)
+				require.NoError(t, prune(t.Context(), st, "sync", time.Hour))
+
+				if r.Repeat && r.Outcome == Running { // every other run with this outcome has crashed
+					_, err = st.Acquire(t.Context(), lockOf(r))
+					require.NoError(t, err)
+				}
+			}
+
+			history, err := ReadSlots(t.Context(), st, "sync")
+			require.NoError(t, err)
+			failure, _ := history.Failure()
+			assert.Equal(t, c.want, failure.Outcome)
+
+			stored, err := recordsOf(t.Context(), st, "sync")
+			require.NoError(t, err)
+			assert.LessOrEqual(t, len(stored), Kept+2)
+		})
+	}
+}
+
 // slotWorld runs the job "sync" in several slots, and remembers what has really happened.
 type slotWorld struct {
 	*testing.T

@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +12,14 @@ import (
 
 	"github.com/aaravsoft/leasehold/store"
 )
+
+// historyWith returns a history that has the run, or no history if the run has no outcome.
+func historyWith(r Run) History {
+	if r.Outcome == "" {
+		return nil
+	}
+	return History{r}
+}
 
 func TestExplainSkip(t *testing.T) {
 	const owner = "web1/aaaaaaaaaaaaaaaa"
@@ -70,7 +79,7 @@ func TestExplainSkip(t *testing.T) {
 		"the tick's run has ended":      {both, taken(row(done, hold, hold)), "", SkipTaken, false},
 		"the tick's run has crashed":    {scheduled, taken(row(owner, ttl, ttl)), Unfinished, SkipCrashed, true},
 		"no tick, but a run is working": {scheduled, row(owner, 0, 0), Running, SkipOverdue, true},
-		"no tick, but a run has ended":  {scheduled, row(done, 0, 0), "", SkipEarlierHold, false},
+		"no tick, but a run has ended":  {scheduled, row(done, 0, 0), "", SkipEarlierHold, true},
 		"no tick, and no run":           {scheduled, plain, "", SkipOtherWork, true},
 		"the tick has succeeded":        {scheduled, &TickOverError{Succeeded: true}, "", SkipTaken, false},
 		"the tick is over":              {scheduled, &TickOverError{}, "", SkipTooLate, false},
@@ -79,9 +88,9 @@ func TestExplainSkip(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				lookedUp := false
 				c.start.TTL = ttl
-				c.start.RunOf = func(context.Context, store.Lease) (Run, bool) {
+				c.start.HistoryOf = func(context.Context, store.Lease) History {
 					lookedUp = true
-					return Run{Outcome: c.recorded}, c.recorded != ""
+					return historyWith(Run{Owner: owner, Outcome: c.recorded})
 				}
 
 				skip, refused := c.start.Explain(t.Context(), c.err)
@@ -110,8 +119,8 @@ func TestStartIsToldOnlyWhatIsKnownAboutThePreviousRun(t *testing.T) {
 		{Unfinished, ttl, "probably crashed"},
 		{"", 0, "it is unknown"},
 	} {
-		start := Start{Scheduled: true, TTL: ttl, RunOf: func(context.Context, store.Lease) (Run, bool) {
-			return Run{Outcome: c.recorded, TTL: ttl}, c.recorded != ""
+		start := Start{Scheduled: true, TTL: ttl, HistoryOf: func(context.Context, store.Lease) History {
+			return historyWith(Run{Owner: "web1/aaaaaaaaaaaaaaaa", Outcome: c.recorded, TTL: ttl})
 		}}
 		skip, _ := start.Explain(t.Context(), &store.HeldError{Lease: store.Lease{
 			Owner: "web1/aaaaaaaaaaaaaaaa", Acquired: noon.Add(-time.Hour), Renewed: noon.Add(-c.unrenewed),
@@ -119,6 +128,48 @@ func TestStartIsToldOnlyWhatIsKnownAboutThePreviousRun(t *testing.T) {
 		}})
 		assert.False(t, skip.Routine())
 		assert.Contains(t, skip.Why(), c.want, "%+v", c)
+	}
+}
+
+func TestStartDoesNotBlameAPreviousRunForItsOwnTick(t *testing.T) {
+	const owner = "web1/aaaaaaaaaaaaaaaa"
+	const ttl = 30 * time.Second
+	own, earlier := noon.Add(-time.Hour), noon.Add(-2*time.Hour)
+
+	for name, c := range map[string]struct {
+		holder    string
+		unrenewed time.Duration
+		tick      time.Time
+		outcome   Outcome
+		want      Reason
+	}{
+		"its run is working":                {owner, 0, own, Running, SkipTaken},
+		"its run has just succeeded":        {owner, 0, own, Succeeded, SkipTaken},
+		"its run has just failed":           {owner, 0, own, Failed, SkipTaken},
+		"its run is recording its outcome":  {owner, ttl - 1, own, Unfinished, SkipTaken},
+		"its run has crashed":               {owner, ttl, own, Unfinished, SkipCrashed},
+		"its run has left a minimum hold":   {store.FinishedOwner(owner), ttl, own, Failed, SkipTaken},
+		"other work follows its success":    {"web2/bbbbbbbbbbbbbbbb", 0, own, Succeeded, SkipTaken},
+		"other work follows its failure":    {"web2/bbbbbbbbbbbbbbbb", 0, own, Failed, SkipOtherWork},
+		"an earlier run is working":         {owner, 0, earlier, Running, SkipOverdue},
+		"an earlier run has a minimum hold": {store.FinishedOwner(owner), 0, earlier, Succeeded, SkipEarlierHold},
+	} {
+		start := Start{Scheduled: true, TTL: ttl, HistoryOf: func(context.Context, store.Lease) History {
+			return History{{Owner: owner, Tick: c.tick, Outcome: c.outcome, TTL: ttl}}
+		}}
+		refusal := &NameHeldError{Tick: Tick{At: own}, Err: &store.HeldError{Lease: store.Lease{
+			Owner: c.holder, Acquired: own, Renewed: noon.Add(-c.unrenewed), Expires: noon.Add(ttl), Left: ttl,
+		}}}
+
+		skip, _ := start.Explain(t.Context(), refusal)
+		assert.Equal(t, c.want, skip.Reason, name)
+		assert.Equal(t, c.want == SkipTaken || c.want == SkipCrashed, skip.TakenBy == owner, name)
+
+		refusal.Repeat = true
+		skip, _ = start.Explain(t.Context(), refusal)
+		assert.False(t, skip.Routine(), name)
+		assert.Contains(t, skip.Why(), "the tick of "+TickTime(own)+" is not repeated", name)
+		assert.Equal(t, store.IsFinished(c.holder), strings.Contains(skip.Why(), "minimum hold"), name)
 	}
 }
 

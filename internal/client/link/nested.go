@@ -2,6 +2,7 @@ package link
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -31,6 +32,8 @@ type InnerLocks interface {
 type Purpose struct {
 	Pool    any  // the pool or the connection on which a DoTx will begin, or nil
 	Handler bool // an HTTP handler will respond under the lock
+
+	ManualTick time.Time // the tick for which the CLI runs a job without a schedule; only the history uses it
 }
 
 func (p *Purpose) set(to Purpose) { *p = to }

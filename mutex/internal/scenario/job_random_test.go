@@ -2,6 +2,7 @@ package scenario_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -104,6 +105,39 @@ type tickLedger struct {
 	runs    map[time.Time]int
 	errors  map[time.Time]int // the errors that living processes have returned
 	healthy map[time.Time]int // the starts of processes without a mishap
+
+	repetitions map[time.Time]int // the runs that a caller has asked for; they do not count as runs
+	followers   map[time.Time]int // the runs that have begun after a repetition
+	successes   map[time.Time]int // of runs and repetitions
+}
+
+func newTickLedger() *tickLedger {
+	return &tickLedger{
+		runs:        map[time.Time]int{},
+		errors:      map[time.Time]int{},
+		healthy:     map[time.Time]int{},
+		repetitions: map[time.Time]int{},
+		followers:   map[time.Time]int{},
+		successes:   map[time.Time]int{},
+	}
+}
+
+func (l *tickLedger) count(in map[time.Time]int, tick time.Time) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return in[tick]
+}
+
+// succeededSince reports whether the work has succeeded for the tick, or for a later one.
+func (l *tickLedger) succeededSince(tick time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for succeeded := range l.successes {
+		if !succeeded.Before(tick) {
+			return true
+		}
+	}
+	return false
 }
 
 func (l *tickLedger) add(to map[time.Time]int, tick time.Time) {
@@ -118,6 +152,9 @@ type randomProcess struct {
 	tick   time.Time
 	starts []time.Duration // relative to the tick
 	works  time.Duration
+	result error // what the work returns
+
+	repeats bool // its starts have WithRepeat
 }
 
 func newRandomProcess(random *rand.Rand, mem *memory.Store, tick time.Time) randomProcess {
@@ -135,6 +172,21 @@ func newRandomProcess(random *rand.Rand, mem *memory.Store, tick time.Time) rand
 		lasts:   pick(time.Millisecond, 2*time.Second, 15*time.Second, time.Minute, 6*time.Minute, 3*randomInterval),
 		left:    1 + random.IntN(9),
 	}
+	if random.IntN(3) == 0 {
+		p.result = errExport
+	}
+	return p
+}
+
+// newRandomRepetition returns a process that repeats the tick while that is the latest one, or up to two ticks later.
+func newRandomRepetition(random *rand.Rand, mem *memory.Store, tick time.Time) randomProcess {
+	p := newRandomProcess(random, mem, tick)
+	p.repeats = true
+
+	later := time.Duration(random.IntN(3)) * randomInterval
+	for i, late := range p.starts {
+		p.starts[i] = later + max(late, 0)
+	}
 	return p
 }
 
@@ -148,7 +200,11 @@ func (p randomProcess) run(t *testing.T, ledger *tickLedger) {
 	for _, late := range p.starts {
 		starts.Go(func() {
 			time.Sleep(time.Until(p.tick.Add(late)))
-			p.start(t, c, ledger)
+			if p.repeats {
+				p.repeat(t, c, ledger)
+			} else {
+				p.start(t, c, ledger)
+			}
 		})
 	}
 	starts.Wait()
@@ -161,21 +217,63 @@ func (p randomProcess) start(t *testing.T, c *Client, ledger *tickLedger) {
 	}
 
 	_, err := c.OncePerTick(t.Context(), "job", multiplesOf(randomInterval), func(ctx context.Context) error {
-		tick, _ := TickFromContext(ctx)
-		assert.Equal(t, p.tick, tick)
-		assert.False(t, time.Now().Before(tick), "the work has begun early")
-		if !p.store.crashed() {
-			ledger.add(ledger.runs, tick)
+		if ledger.count(ledger.repetitions, p.tick) > 0 {
+			ledger.add(ledger.followers, p.tick)
 		}
-		return works(p.works, nil)(ctx)
+		return p.work(ctx, t, ledger, ledger.runs)
 	})
-	if err != nil && !p.store.crashed() {
+	p.noteError(ledger, err)
+}
+
+// noteError counts an error of the lock, unless nobody learns of it.
+func (p randomProcess) noteError(ledger *tickLedger, err error) {
+	if err != nil && !errors.Is(err, errExport) && !p.store.crashed() {
 		ledger.add(ledger.errors, p.tick)
 	}
 }
 
+func (p randomProcess) repeat(t *testing.T, c *Client, ledger *tickLedger) {
+	ran, err := c.OncePerTick(t.Context(), "job", multiplesOf(randomInterval), func(ctx context.Context) error {
+		return p.work(ctx, t, ledger, ledger.repetitions)
+	}, WithRepeat(p.tick))
+	assert.True(t, ran || err != nil, "a repetition is skipped in silence")
+	p.noteError(ledger, err)
+}
+
+// work is the job. It counts its beginning in began.
+func (p randomProcess) work(ctx context.Context, t *testing.T, ledger *tickLedger, began map[time.Time]int) error {
+	tick, _ := TickFromContext(ctx)
+	assert.Equal(t, p.tick, tick)
+	assert.False(t, time.Now().Before(tick), "the work has begun early")
+	if !p.store.crashed() {
+		ledger.add(began, tick)
+	}
+
+	err := works(p.works, p.result)(ctx)
+	if err == nil && ctx.Err() == nil && !p.store.crashed() {
+		ledger.add(ledger.successes, tick)
+	}
+	return err
+}
+
+// monitorRandomTicks checks the verdict of MissedTick every seven minutes, until the given time.
+func monitorRandomTicks(t *testing.T, c *Client, ledger *tickLedger, until time.Time, total *randomOutcome) {
+	for time.Now().Before(until) {
+		time.Sleep(7 * time.Minute)
+		tick, missed, err := c.MissedTick(t.Context(), "job", multiplesOf(randomInterval), time.Minute)
+		assert.NoError(t, err)
+		if missed {
+			total.missed++
+			continue
+		}
+		total.covered++
+		assert.True(t, ledger.succeededSince(tick), "the tick of %v has not succeeded", tick)
+	}
+}
+
 // TestRandomStartsRunEachTickOnce lets processes start late, early and twice, and crash, freeze or lose the database at any
-// request. No tick may run twice, and no tick with a healthy start may be lost without an error.
+// request. No tick may run twice unless a caller has asked for a repetition, and no tick with a healthy start may be lost
+// without an error. MissedTick may never report a success that has not happened.
 func TestRandomStartsRunEachTickOnce(t *testing.T) {
 	var total randomOutcome
 	for seed := range pace.ExhaustiveOrQuick[uint64](500, 15) {
@@ -184,15 +282,19 @@ func TestRandomStartsRunEachTickOnce(t *testing.T) {
 	t.Logf("%+v", total)
 	assert.Greater(t, total.ran, 4*total.lost)
 	assert.Positive(t, total.errors, "the mishaps have had no effect")
+	assert.Positive(t, total.repeated)
+	assert.Positive(t, total.missed)
+	assert.Positive(t, total.covered)
 }
 
-// randomOutcome counts the ticks that had a healthy start, and the errors of all starts.
-type randomOutcome struct{ ran, lost, errors int }
+// randomOutcome counts the ticks that had a healthy start, the errors of all starts, the repetitions, and the verdicts of
+// MissedTick.
+type randomOutcome struct{ ran, lost, errors, repeated, missed, covered int }
 
 func runRandomTicks(t *testing.T, seed uint64, total *randomOutcome) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	r := newRig(t)
-	ledger := &tickLedger{runs: map[time.Time]int{}, errors: map[time.Time]int{}, healthy: map[time.Time]int{}}
+	ledger := newTickLedger()
 
 	var ticks []time.Time
 	var processes sync.WaitGroup
@@ -203,7 +305,14 @@ func runRandomTicks(t *testing.T, seed uint64, total *randomOutcome) {
 			p := newRandomProcess(random, r.mem, tick)
 			processes.Go(func() { p.run(t, ledger) })
 		}
+		if random.IntN(3) == 0 {
+			p := newRandomRepetition(random, r.mem, tick)
+			processes.Go(func() { p.run(t, ledger) })
+		}
 	}
+
+	monitor := r.healthy(Config{})
+	processes.Go(func() { monitorRandomTicks(t, monitor, ledger, r.start.Add(9*randomInterval), total) })
 
 	// If a process dies just after it has taken a tick, the starts within one TTL cannot know that. A later start must
 	// report the crash. It must not find the tick free, because then a start would have skipped it without a reason.
@@ -211,7 +320,7 @@ func runRandomTicks(t *testing.T, seed uint64, total *randomOutcome) {
 	for _, tick := range ticks {
 		time.Sleep(time.Until(tick.Add(randomInterval - 90*time.Second)))
 		ledger.mu.Lock()
-		unexplained := ledger.healthy[tick] > 0 && ledger.runs[tick] == 0 && ledger.errors[tick] == 0
+		unexplained := ledger.healthy[tick] > 0 && ledger.runs[tick]+ledger.repetitions[tick] == 0 && ledger.errors[tick] == 0
 		ledger.mu.Unlock()
 		if unexplained {
 			ran, err := witness.OncePerTick(t.Context(), "job", multiplesOf(randomInterval), works(0, nil))
@@ -224,10 +333,15 @@ func runRandomTicks(t *testing.T, seed uint64, total *randomOutcome) {
 	time.Sleep(4 * randomInterval) // the requests of frozen processes are applied
 	for _, tick := range ticks {
 		require.LessOrEqual(t, ledger.runs[tick], 1, "the runs of the tick of %v", tick)
+		if ledger.errors[tick] == 0 { // a start that has failed may give the tick back after a repetition has found it taken
+			require.Zero(t, ledger.followers[tick], "the runs after the repetition of %v", tick)
+		}
 		total.errors += ledger.errors[tick]
+		total.repeated += ledger.repetitions[tick]
 		if ledger.healthy[tick] > 0 {
-			total.ran += ledger.runs[tick]
-			total.lost += 1 - ledger.runs[tick]
+			ran := min(ledger.runs[tick]+ledger.repetitions[tick], 1)
+			total.ran += ran
+			total.lost += 1 - ran
 		}
 	}
 }

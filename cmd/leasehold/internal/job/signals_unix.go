@@ -28,8 +28,10 @@ func notify(signals chan<- os.Signal, wanted ...os.Signal) {
 	}
 }
 
-// fatal reports whether a signal ends the CLI while it waits for the lock.
-func fatal(sig os.Signal) bool { return sig != unix.SIGWINCH }
+// fatal reports whether a signal ends the CLI while it waits for the lock or for the database.
+func fatal(sig os.Signal) bool {
+	return sig != unix.SIGWINCH && sig != unix.SIGTSTP && sig != unix.SIGCONT
+}
 
 func signalName(sig syscall.Signal) string { return unix.SignalName(sig) }
 
