@@ -9,5 +9,6 @@
 //   - jobs.json has the rows of some job runs and a pause, and the history that was read from them. The first version of
 //     both formats is in testdata itself.
 //   - ticks.json has the rows of ticks that were taken, the records of their runs, and the history.
+//   - repeats.json has the records of a tick that has failed, and of earlier ticks that were repeated afterward.
 //   - handles.json has a handle in each of its states, with its row.
 package compat
