@@ -21,6 +21,7 @@ import (
 // fake is a pool and its transaction. The tests of package postgres use a real one.
 type fake struct {
 	pgx.Tx
+	begin  error
 	commit func(context.Context) error
 	ends   []string
 	levels []pgx.TxIsoLevel
@@ -28,7 +29,7 @@ type fake struct {
 
 func (f *fake) BeginTx(_ context.Context, options pgx.TxOptions) (pgx.Tx, error) {
 	f.levels = append(f.levels, options.IsoLevel)
-	return f, nil
+	return f, f.begin
 }
 
 func (f *fake) Commit(ctx context.Context) error {
@@ -114,6 +115,17 @@ func TestDoTx(t *testing.T) {
 			require.NoError(t, mutexpgx.DoTxUnder(guard, db, nothing))
 			require.ErrorIs(t, mutexpgx.DoTxUnder(guard, db, nothing), mutex.ErrUnlocked)
 			require.Len(t, db.levels, 1)
+		},
+		"a single connection that is dead is not tried again": func(t *testing.T, kit *mutextest.Kit, db *fake) {
+			db.begin = io.EOF
+			require.ErrorIs(t, mutexpgx.DoTx(t.Context(), kit.Client, db, "job", nothing), io.EOF)
+			require.Len(t, db.levels, 1)
+		},
+		"a nil function unlocks the guard": func(t *testing.T, kit *mutextest.Kit, db *fake) {
+			guard, err := kit.Client.Lock(t.Context(), "job")
+			require.NoError(t, err)
+			require.ErrorIs(t, mutexpgx.DoTxUnder(guard, db, nil), mutex.ErrInvalid)
+			require.ErrorIs(t, guard.Err(), mutex.ErrUnlocked)
 		},
 		"without the lock, or with bad input, nothing begins": func(t *testing.T, kit *mutextest.Kit, db *fake) {
 			kit.Hold("job")
