@@ -3,7 +3,6 @@ package mysql_test
 import (
 	"context"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -41,9 +40,16 @@ func TestSearchForABlockerThatHasGoneIsCheap(t *testing.T) {
 			assert.Empty(t, blocked.Sessions)
 		}
 	}
-	var first sync.WaitGroup
-	first.Go(func() { search(t.Context(), "first") })
-	<-reading
+	firstDone := make(chan struct{})
+	go func() {
+		defer close(firstDone)
+		search(t.Context(), "first")
+	}()
+	select {
+	case <-reading:
+	case <-firstDone:
+		t.Fatal("the search has not read its row")
+	}
 
 	// This is long enough for the store to give the second search another connection, if it asks for one.
 	ctx, cancel := context.WithTimeout(t.Context(), 5*budget.Patience)
@@ -52,7 +58,7 @@ func TestSearchForABlockerThatHasGoneIsCheap(t *testing.T) {
 	assert.EqualValues(t, 1, rowReads.Load(), "the searches take turns")
 
 	close(proceed)
-	first.Wait()
+	<-firstDone
 	search(t.Context(), "third")
 	assert.EqualValues(t, 2, rowReads.Load(), "each turn ends")
 	require.Zero(t, catalogReads.Load())

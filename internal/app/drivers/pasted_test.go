@@ -65,7 +65,7 @@ func TestLoginsOfPastedStrings(t *testing.T) {
 		fmt.Sprintf("odbc:server=%s;port=%d;encrypt=disable;user id=app;password={{S3cret}", c.Host, c.Port),
 		AsURL(server + "UID=app;PWD={S3cret}"),
 	} {
-		assert.NotRegexp(t, "quotes|Npgsql", firstError(t, address).Error(), address)
+		assert.NotRegexp(t, "quotes|Npgsql|expired;", firstError(t, address).Error(), address)
 	}
 	assert.ErrorIs(t, firstError(t, server+"UID=braced;PWD={S3cret}"), store.ErrNotFound)
 }
