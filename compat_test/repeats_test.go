@@ -29,7 +29,7 @@ func TestRepetitionsOfEveryFormatLeaveAFailureOpen(t *testing.T) {
 			require.NoError(t, err)
 			require.Len(t, history, len(sample.Records))
 			for _, run := range history {
-				assert.Equal(t, run.Outcome == jobs.Succeeded, run.Repeat, run.Tick)
+				assert.Equal(t, run.Outcome == jobs.Succeeded, run.Origin != jobs.Regular, run.Tick)
 			}
 
 			failure, open := history.Failure()

@@ -64,6 +64,7 @@ func TestTicksOnEveryStore(t *testing.T) {
 			t.Run("the tick is taken last, and a skip is one request", r.testOrderOfRequests)
 			t.Run("a pause and a reopened run leave the tick free", r.testTickStaysFree)
 			t.Run("a lost response is not another run", r.testLostResponse)
+			t.Run("a repetition keeps its tick taken", r.testRepetition)
 			t.Run("an early start waits", r.testEarlyStart)
 			t.Run("the row names its run", r.testRowNamesItsRun)
 			t.Run("only the job's lock is visible", r.testOnlyTheJobIsVisible)
@@ -95,6 +96,33 @@ func (r tickRig) testOneStartRuns(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, jobs.TakenTick{At: r.tick, Run: history[0].Owner}, last)
 	}
+}
+
+func (r tickRig) testRepetition(t *testing.T) {
+	missed := func() bool {
+		_, missed, err := r.locks.MissedTick(t.Context(), "repeated", r.schedule, time.Hour)
+		require.NoError(t, err)
+		return missed
+	}
+
+	// This is the row of a run that has been cut off.
+	cutOff := store.Claim{Name: jobs.TickRow("repeated", r.tick), Owner: store.NewOwner("web1"), TTL: 28 * time.Hour, Record: true}
+	before, err := r.rows.Acquire(t.Context(), cutOff)
+	require.NoError(t, err)
+
+	require.True(t, r.start(t, r.locks, "repeated", mutex.WithRepeat(r.tick.AddDate(0, 0, -50))))
+	assert.True(t, missed())
+	require.True(t, r.start(t, r.locks, "repeated", mutex.WithRepeat(r.tick)))
+	assert.False(t, missed())
+
+	results, err := r.rows.Release(t.Context(), []store.Claim{cutOff})
+	require.NoError(t, err)
+	assert.ErrorIs(t, results[0].Err, store.ErrLost)
+	assert.False(t, r.start(t, r.locks, "repeated"))
+
+	after, err := r.rows.Get(t.Context(), cutOff.Name)
+	require.NoError(t, err)
+	assert.WithinDuration(t, before.Expires, after.Expires, time.Minute)
 }
 
 func (r tickRig) testOrderOfRequests(t *testing.T) {

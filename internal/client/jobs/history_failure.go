@@ -44,10 +44,10 @@ func (h History) furthestFailure() (furthest Run) {
 
 // madeUpBy reports whether a success that is newer than the run ends its failure.
 //
-// Only the tick of a repetition is compared. A run on schedule ends every failure, because a failed run can have a later tick
+// Only a tick that a person has chosen is compared. A run on schedule ends every failure, because a failed run can have a later tick
 // if the schedule has been edited since, or if the clock of its machine was ahead.
 func (r Run) madeUpBy(success Run) bool {
-	if success.Repeat && success.Tick.Before(r.Tick) {
+	if success.hasGivenTick() && success.Tick.Before(r.Tick) {
 		return false
 	}
 

@@ -47,10 +47,10 @@ func TestFailureLastsUntilItsOwnTickOrALaterOneHasSucceeded(t *testing.T) {
 	}
 	repeated := func(day int, outcome Outcome) Run {
 		r := scheduled(day, outcome)
-		r.Repeat = true
+		r.Origin = Repeated
 		return r
 	}
-	manual := func(day int, outcome Outcome) Run { // a stored record may lack the field Repeat
+	manual := func(day int, outcome Outcome) Run { // a stored record may lack its origin
 		return Run{Name: "sync", Tick: today.AddDate(0, 0, day), Outcome: outcome}
 	}
 	withoutTick := Run{Name: "sync", Outcome: Succeeded}
@@ -87,7 +87,7 @@ func TestFailureLastsUntilItsOwnTickOrALaterOneHasSucceeded(t *testing.T) {
 				require.NoError(t, err)
 				require.NoError(t, prune(t.Context(), st, "sync", time.Hour))
 
-				if r.Repeat && r.Outcome == Running { // every other run with this outcome has crashed
+				if r.Origin == Repeated && r.Outcome == Running { // every other run with this outcome has crashed
 					_, err = st.Acquire(t.Context(), lockOf(r))
 					require.NoError(t, err)
 				}

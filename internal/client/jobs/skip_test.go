@@ -173,6 +173,23 @@ func TestStartDoesNotBlameAPreviousRunForItsOwnTick(t *testing.T) {
 	}
 }
 
+func TestOnlyAManualRunLeavesItsTickFree(t *testing.T) {
+	const owner = "web1/aaaaaaaaaaaaaaaa"
+	held := &store.HeldError{Lease: store.Lease{Owner: owner, Acquired: noon.Add(-time.Minute), Renewed: noon, Expires: noon}}
+
+	for origin, want := range map[Origin]string{
+		Repeated: "",
+		Manual:   "a manual run is still working, so this tick is skipped",
+	} {
+		start := Start{Scheduled: true, TTL: time.Minute, HistoryOf: func(context.Context, store.Lease) History {
+			return History{{Owner: owner, Tick: noon, Origin: origin, Outcome: Running}}
+		}}
+		skip, _ := start.Explain(t.Context(), &NameHeldError{Tick: Tick{At: noon}, Err: held})
+		assert.Equal(t, want, skip.Why())
+		assert.Equal(t, want == "", skip.Routine())
+	}
+}
+
 func TestHolderOfTheNameAndTheTick(t *testing.T) {
 	const owner = "web1/aaaaaaaaaaaaaaaa"
 	const hold, takeLimit = 30 * time.Minute, 9 * time.Second

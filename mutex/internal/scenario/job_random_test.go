@@ -107,7 +107,6 @@ type tickLedger struct {
 	healthy map[time.Time]int // the starts of processes without a mishap
 
 	repetitions map[time.Time]int // the runs that a caller has asked for; they do not count as runs
-	followers   map[time.Time]int // the runs that have begun after a repetition
 	successes   map[time.Time]int // of runs and repetitions
 }
 
@@ -117,7 +116,6 @@ func newTickLedger() *tickLedger {
 		errors:      map[time.Time]int{},
 		healthy:     map[time.Time]int{},
 		repetitions: map[time.Time]int{},
-		followers:   map[time.Time]int{},
 		successes:   map[time.Time]int{},
 	}
 }
@@ -217,9 +215,7 @@ func (p randomProcess) start(t *testing.T, c *Client, ledger *tickLedger) {
 	}
 
 	_, err := c.OncePerTick(t.Context(), "job", multiplesOf(randomInterval), func(ctx context.Context) error {
-		if ledger.count(ledger.repetitions, p.tick) > 0 {
-			ledger.add(ledger.followers, p.tick)
-		}
+		assert.Zero(t, ledger.count(ledger.repetitions, p.tick), "a start runs a tick that has been repeated")
 		return p.work(ctx, t, ledger, ledger.runs)
 	})
 	p.noteError(ledger, err)
@@ -333,9 +329,6 @@ func runRandomTicks(t *testing.T, seed uint64, total *randomOutcome) {
 	time.Sleep(4 * randomInterval) // the requests of frozen processes are applied
 	for _, tick := range ticks {
 		require.LessOrEqual(t, ledger.runs[tick], 1, "the runs of the tick of %v", tick)
-		if ledger.errors[tick] == 0 { // a start that has failed may give the tick back after a repetition has found it taken
-			require.Zero(t, ledger.followers[tick], "the runs after the repetition of %v", tick)
-		}
 		total.errors += ledger.errors[tick]
 		total.repeated += ledger.repetitions[tick]
 		if ledger.healthy[tick] > 0 {

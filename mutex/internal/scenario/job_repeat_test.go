@@ -94,7 +94,7 @@ func TestRepeat(t *testing.T) {
 		assert.Equal(t, r.start.UTC(), runs[0].Tick)
 
 		other := r.client(Config{})
-		reportedSkip(t, other, "the previous run is still working, so this tick is skipped")
+		reportedSkip(t, other, "a repetition is still working, so this tick is skipped")
 		reportedSkip(t, other, "is not repeated", WithRepeat(r.start))
 		require.NoError(t, g.Unlock())
 		assert.True(t, startHourly(t, other))
@@ -128,11 +128,38 @@ func TestRepeat(t *testing.T) {
 
 		c := r.healthy(Config{})
 		reportedSkip(t, c, "probably crashed")
-		repeatHourly(t, c, r.start, errExport)
-		reportedSkip(t, c, "probably crashed")
 		repeatHourly(t, c, r.start, nil)
 		assert.False(t, startHourly(t, c))
 	})
+
+	for _, when := range []string{"before", "during", "after"} {
+		bubble(t, "no run follows if a run that was cut off gives the tick back "+when+" the repetition", func(t *testing.T) {
+			r := newRig(t)
+			g := mustLock(t, r.client(Config{}), "job", WithSchedule(everyHour), WithReopenOnFailure())
+			r.outage(errDown)
+			time.Sleep(time.Minute)
+			g.Fail(errExport)
+			require.ErrorIs(t, g.Unlock(), ErrLost)
+			giveBack := func() {
+				r.faults.Clear()
+				time.Sleep(5 * time.Second)
+			}
+
+			operator := faultstore.Wrap(r.mem)
+			switch when {
+			case "before":
+				giveBack()
+			case "during": // the repetition has just found the tick taken
+				operator.Add(faultstore.Fault{Ops: faultstore.Acquire, Name: r.tickRow(), Times: 1, After: giveBack})
+			}
+			c := r.on(operator, Config{})
+			repeatHourly(t, c, r.start, nil)
+			giveBack()
+
+			r.sleepUntil(58 * time.Minute)
+			assert.False(t, startHourly(t, c))
+		})
+	}
 
 	bubble(t, "it is remembered until after the next tick", func(t *testing.T) {
 		const quarter = multiplesOf(90 * 24 * time.Hour)

@@ -26,15 +26,8 @@ func (c *command) recordByHand(end error, took time.Duration) {
 		return
 	}
 
-	tick := givenTick(c.Environ())
-	run := jobs.Run{
-		Name:    c.guard.Name(),
-		Owner:   c.guard.Owner(),
-		Tick:    tick,
-		Repeat:  !tick.IsZero(),
-		Took:    took,
-		Outcome: jobs.Succeeded,
-	}
+	run := jobs.Run{Name: c.guard.Name(), Owner: c.guard.Owner(), Took: took, Outcome: jobs.Succeeded}
+	run.Tick = givenTick(c.Environ())
 	if e, ok := errors.AsType[*jobs.Ending](end); ok {
 		run.Outcome = e.Outcome
 		run.Code = e.Code
