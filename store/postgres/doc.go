@@ -1,4 +1,4 @@
-// Package postgres stores locks in a table of PostgreSQL 13 or later.
+// Package postgres stores locks in a table of PostgreSQL 15 or later.
 //
 //	st, err := postgres.Open("postgres://app@db.example.com/orders", postgres.Config{})
 //	…
