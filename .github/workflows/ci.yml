@@ -10,16 +10,29 @@ env:
 jobs:
   # The Linux jobs name their image. Later images have no conda.
   linux:
+    name: linux (${{ matrix.part }})
+    strategy:
+      fail-fast: false
+      matrix:
+        include: # .ci/run installs packages only as root. The image has Chromium.
+          - { part: tidy }
+          - { part: lint }
+          - { part: release }
+          - { part: test, packages: postgresql pgbouncer mariadb-server }
+          - { part: integration, packages: postgresql pgbouncer mariadb-server }
+          - { part: race, packages: postgresql pgbouncer mariadb-server }
+          - { part: clusters, packages: postgresql mariadb-server galera-4 rsync }
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
           go-version: 1.27.x
           check-latest: true # tools/release/go.mod needs a recent patch
-      - run: sudo apt-get update && sudo apt-get install -y postgresql pgbouncer mariadb-server galera-4 rsync
-      - run: .ci/run
+      - if: matrix.packages
+        run: sudo apt-get update && sudo apt-get install -y ${{ matrix.packages }}
+      - run: .ci/run ${{ matrix.part }}
   newest-go: # The other jobs name a version of Go, and this one notices a later one.
     runs-on: ubuntu-24.04
     timeout-minutes: 45
