@@ -18,11 +18,11 @@ const (
 	serverKey = `\b(?i:host|hostaddr|port|server|data source|dbname|database|user|user id|uid|sslmode) *=`
 	others    = `(?:.*?;\s*|(?:\s+\w+ *= *(?:'[^']*'|\S*))*?\s+)`
 
-	// A list of strings is printed as JSON, or with %q or %#v. It may be indented, and the whole text may have been quoted
+	// A list is printed as JSON, or with %q or %#v. It may be indented, and the whole text may have been quoted
 	// again, which puts backslashes before its quotes and turns its line breaks into \n.
 	indent    = `(?:\s|\\+[nrt])*`
 	listStart = `(?:\[|\[\](?:string|interface \{\})\{)` + indent
-	listItems = `(\\*["'](?s:.*?)(?:["']|$))`
+	listItems = `(?:null,\s*)*(\\*["'](?s:.*?)(?:["']|$)|\d{4,}(?:,\s*\d+)*)`
 	listEnd   = `(?:` + indent + `[\]}](?:[\s\\,:;.)\]}]|$)|$)`
 
 	workingDirectory = `^[^;]*(?i:pwd)=/[^;]*$`
@@ -93,10 +93,10 @@ var parameters = family{clues: []string{"pas", "pwd", "secret", "token", "assert
 		pattern: re(secretName + `\\?["']\s*:\s*(` + quoted + `|\d{4,})`),
 	},
 	{
-		// http.Header and url.Values have a list for each name. With %v they have no quotes, and the next rule applies.
+		// http.Header and url.Values have a list for each name. With %v they have no quotes, and look like a struct.
 		kind:    likely,
 		example: `{"X-Api-Key":[]string{«"Tulip"»}} and {"password": [«"Maple", "Oak"»]}`,
-		pattern: re(anyOf(secretName, `(?i:authorization)`) + `\\*["']\s*:\s*` + listStart + listItems + listEnd),
+		pattern: re(anyOf(secretName, `(?i:authorization)`) + `(?:\\*["'])?\s*[:=]\s*` + listStart + listItems + listEnd),
 	},
 	{
 		// Package fmt prints a struct or a map like this.

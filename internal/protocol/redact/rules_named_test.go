@@ -70,7 +70,11 @@ func TestListOfAnotherProgramIsMasked(t *testing.T) {
 	assertMarked(t,
 		`got {"password" : [ «"tulip"» ], "user" : [ "app" ]}`,
 		`got {'password': [«'tulip'»], 'user': ['app']}`,
+		`got { password: [ «'tulip'» ], user: [ 'app' ] }`,
+		`got {"password":[«123456»],"user":[654321]}`,
+		`got {"password":[null,«"tulip"»],"user":["app"]}`,
 	)
+	assert.NotRegexp(t, "tulip|maple", Error(`got password=["tulip", "maple"]`))
 }
 
 func TestListThatIsCutOffIsMasked(t *testing.T) {
