@@ -73,6 +73,7 @@ func TestFailureLastsUntilItsOwnTickOrALaterOneHasSucceeded(t *testing.T) {
 		"many ticks after a failure":  {slices.Concat(one(scheduled(0, Failed)), oldTicks), Failed},
 		"many ticks after a crash":    {slices.Concat(one(scheduled(0, Running)), oldTicks), Unfinished},
 		"many after a repetition":     {slices.Concat(one(scheduled(-1, Succeeded), repeated(0, Stopped)), oldTicks), Stopped},
+		"many after an older failure": {slices.Concat(one(scheduled(0, Succeeded), repeated(-1, Failed)), oldTicks), Failed},
 		"many failures in between":    {slices.Concat(one(scheduled(0, Lost)), many(repeated(-3, Failed)), oldTicks), Lost},
 		"while it is being repeated":  {slices.Concat(one(scheduled(0, Failed)), oldTicks, one(repeated(0, Running))), Failed},
 		"many ticks after the repair": {slices.Concat(one(scheduled(0, Failed)), oldTicks, one(repeated(0, Succeeded)), oldTicks), ""},
