@@ -18,6 +18,7 @@ type tickWait struct {
 
 	outage      time.Duration // the time from began to the last attempt that found the store unavailable
 	inLineUntil time.Time     // zero until the start waits in line for the name
+	otherRun    string        // the owner ID of a holder of the name that is known to work on another tick
 }
 
 // verdict returns the error that ends the start, or nil if the start should try again. err is the error of its last attempt.
@@ -41,7 +42,7 @@ func (w *tickWait) verdict(err error, now time.Time) error {
 	if jobs.MayTakeTick(held, w.takeLimit) && waited < max(w.storeWait(), w.takeLimit) {
 		return nil
 	}
-	if taken := w.tick.TakenByHold(held, w.minHold, now); taken != nil {
+	if taken := w.tick.TakenByHold(held, w.minHold, now); taken != nil && held.Lease.Owner != w.otherRun {
 		return taken
 	}
 

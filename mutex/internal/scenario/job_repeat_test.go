@@ -100,6 +100,18 @@ func TestRepeat(t *testing.T) {
 		assert.True(t, startHourly(t, other))
 	})
 
+	bubble(t, "a start with a minimum hold does not mistake it for the run of its own tick", func(t *testing.T) {
+		r := newRig(t)
+		r.sleepUntil(time.Hour - 55*time.Second)
+		g := mustLock(t, r.client(Config{}), "job", WithSchedule(everyHour), WithRepeat(r.start))
+		r.sleepUntil(time.Hour)
+
+		other := r.client(Config{})
+		reportedSkip(t, other, "a repetition is still working", WithMinHold(time.Minute))
+		time.AfterFunc(time.Minute, func() { assert.NoError(t, g.Unlock()) })
+		assert.True(t, startHourly(t, other, WithMinHold(time.Minute), WithWait(2*time.Minute)))
+	})
+
 	bubble(t, "it fails during a pause, and waits for a holder only on request", func(t *testing.T) {
 		r := newRig(t)
 		c := r.client(Config{})
