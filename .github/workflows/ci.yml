@@ -29,7 +29,7 @@ jobs:
       - uses: actions/setup-go@v7
         with:
           go-version: 1.27.x
-          check-latest: true # tools/release/go.mod needs a recent patch
+          check-latest: true # the go.mod files need a recent patch
       - if: matrix.packages
         run: sudo apt-get update && sudo apt-get install -y ${{ matrix.packages }}
       - run: .ci/run ${{ matrix.part }}
@@ -56,6 +56,7 @@ jobs:
       - uses: actions/setup-go@v7
         with:
           go-version: 1.27.x
+          check-latest: true # the go.mod files need a recent patch
       - run: |
           "$CONDA/bin/conda" create -y -p "$RUNNER_TEMP/mysql" --override-channels -c conda-forge mysql-server=8.4
           echo "LEASEHOLD_MYSQL_BIN=$RUNNER_TEMP/mysql/bin" >> "$GITHUB_ENV"
@@ -74,6 +75,7 @@ jobs:
       - uses: actions/setup-go@v7
         with:
           go-version: 1.27.x
+          check-latest: true # the go.mod files need a recent patch
       - if: runner.os == 'macOS'
         run: brew install postgresql@17
       # The image has PostgreSQL. Hiding it leaves the tests with SQLite and the simulated SQL Server.
@@ -114,6 +116,7 @@ jobs:
       - uses: actions/setup-go@v7
         with:
           go-version: 1.27.x
+          check-latest: true # the go.mod files need a recent patch
       - name: Create a database that locks like Azure SQL Database
         if: matrix.database == 'optimized'
         run: >-
