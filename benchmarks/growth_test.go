@@ -24,7 +24,7 @@ import (
 )
 
 var (
-	growth   = flag.Bool("growth", false, "TestGrowth simulates all sizes, and prints the tables of README.md")
+	growth   = flag.Bool("growth", false, "TestGrowth simulates all sizes, and prints the figures of docs/performance.md")
 	pictures = flag.String("pictures", "", "with -growth or -bench Overload: write the chart into this directory")
 )
 

@@ -102,8 +102,9 @@ func (r jobRound) measure(b *testing.B, wantRun bool) time.Duration {
 	return took
 }
 
-// BenchmarkRepeatAndMissedTick shows that neither call takes longer with 10,000 jobs in the table than with 10. Each size has a
-// PostgreSQL server of its own, and the two take turns.
+// BenchmarkRepeatAndMissedTick measures both calls with 10, 100 and 10,000 jobs in the table. A history is read in pages of 100
+// rows, which the smallest table does not fill, so the ratio compares the other two. Each size has a PostgreSQL server of its
+// own, and the sizes take turns.
 func BenchmarkRepeatAndMissedTick(b *testing.B) {
 	schedule := dailySince{time.Now().Add(-100*24*time.Hour - time.Hour).Round(0)}
 	latest := schedule.Next(time.Now()).Add(-24 * time.Hour)
@@ -113,7 +114,7 @@ func BenchmarkRepeatAndMissedTick(b *testing.B) {
 	}
 
 	clients := map[int]*mutex.Client{}
-	for _, jobs := range []int{10, 10_000} {
+	for _, jobs := range []int{10, 100, 10_000} {
 		st := meteredPostgres(b).store(b)
 		for group := range jobs / 10 {
 			jobRound{store: st, start: start, prefix: fmt.Sprint("job ", group), tenants: 10}.measure(b, true)
@@ -147,7 +148,7 @@ func BenchmarkRepeatAndMissedTick(b *testing.B) {
 			}
 
 			b.ReportMetric(0, "ns/op")
-			b.ReportMetric(float64(took[10_000])/float64(took[10]), "ratio")
+			b.ReportMetric(float64(took[10_000])/float64(took[100]), "ratio")
 			for jobs := range clients {
 				b.ReportMetric(took[jobs].Seconds()*1000/float64(b.N), fmt.Sprint(jobs, "-jobs-ms"))
 			}

@@ -84,7 +84,7 @@ func TestOneSeedGivesOneTrace(t *testing.T) {
 	require.NotEqual(t, first, trace(*seed+1))
 }
 
-// TestProcessesTakeTurns logs the figures of the section "Fairness" in benchmarks/README.md.
+// TestProcessesTakeTurns logs the figures of the section "Fairness" in docs/performance.md.
 func TestProcessesTakeTurns(t *testing.T) {
 	for _, test := range []struct {
 		processes int
