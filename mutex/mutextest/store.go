@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/client/link"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
 )
@@ -20,6 +21,13 @@ type faulty struct {
 
 	mu      sync.Mutex
 	clients []client // kit.Client, and any that a test has created on its store
+	losses  []loss   // the locks that kit.Client has lost during an outage
+}
+
+// loss is a lock that a client has lost.
+type loss struct {
+	name     string
+	unlocked func() bool
 }
 
 // client is the part of a mutex.Client that [Kit.Lose] needs.
@@ -29,10 +37,36 @@ type client struct {
 }
 
 // ReportLosses implements [link.LossReporter].
-func (f *faulty) ReportLosses(lose func(owner string), slotsOf func(semaphore string) []string) {
+func (f *faulty) ReportLosses(lose func(owner string), slotsOf func(semaphore string) []string) link.LossObserver {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.clients = append(f.clients, client{lose: lose, slotsOf: slotsOf})
+	if len(f.clients) > 1 {
+		return nil // the kit checks only its own client, which is the first one
+	}
+	return f.observeLoss
+}
+
+func (f *faulty) observeLoss(name string, unlocked func() bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.outages.Load() > 0 {
+		f.losses = append(f.losses, loss{name: name, unlocked: unlocked})
+	}
+}
+
+// notUnlocked returns the names of the locks that kit.Client has lost during an outage, and has not unlocked since.
+func (f *faulty) notUnlocked() (names []string) {
+	f.mu.Lock()
+	losses := slices.Clone(f.losses)
+	f.mu.Unlock()
+
+	for _, l := range losses {
+		if !l.unlocked() {
+			names = append(names, l.name)
+		}
+	}
+	return names
 }
 
 func (f *faulty) allClients() []client {
