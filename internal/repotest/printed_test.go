@@ -21,6 +21,7 @@ func TestPrintedSamples(t *testing.T) {
 	printed := strings.NewReplacer(
 		"WORKER", samplesBelow(t, "docs/recipes.md", "Partitions")[0],
 		"VENDOR", samplesBelow(t, "docs/recipes.md", "Semaphore")[1],
+		"SHUTDOWN", samplesBelow(t, "docs/recipes.md", "Semaphore")[2],
 		"TOKEN", samplesBelow(t, "docs/recipes.md", "Refreshing a shared token")[0],
 		"ALERT", samplesBelow(t, "docs/jobs.md", "Alert on a missed run")[0],
 		"README", settleIn(t, read(t, "README.md")),
@@ -95,6 +96,10 @@ func worker(ctx context.Context, locks *mutex.Client, names []string, consume fu
 func limited(ctx context.Context, locks *mutex.Client, callVendor func(context.Context) error) error {
 	VENDOR
 	return err
+}
+
+func shutDown(locks *mutex.Client, server interface{ Shutdown(context.Context) error }) error {
+	SHUTDOWN
 }
 
 TOKEN

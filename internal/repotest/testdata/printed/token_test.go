@@ -20,7 +20,7 @@ import (
 var (
 	locks     *mutex.Client
 	loadToken func(context.Context) (Token, error)
-	saveToken func(context.Context, Token) error
+	saveToken func(ctx context.Context, token, old Token) error
 	refresh   func(context.Context, Token) (Token, error)
 )
 
@@ -33,7 +33,10 @@ type Token struct {
 
 func (t Token) Valid() bool { return time.Now().Before(t.expiry) }
 
-var errReused = errors.New("the refresh token has already been used")
+var (
+	errReused = errors.New("the refresh token has already been used")
+	errDown   = errors.New("the database is down")
+)
 
 // account is a stored token, and a provider that accepts each refresh token only once.
 type account struct {
@@ -41,6 +44,7 @@ type account struct {
 	stored   atomic.Pointer[Token]
 	issued   atomic.Int64 // the serial of the only refresh token that works
 	rejected atomic.Int64
+	down     atomic.Bool // the database that stores the token is down
 
 	// afterRotation runs when the provider has replaced the token, but has not responded yet.
 	afterRotation func()
@@ -61,18 +65,59 @@ func newAccount(t *testing.T) *account {
 
 	locks = a.kit.Client
 	loadToken = func(ctx context.Context) (Token, error) {
+		if a.down.Load() {
+			return Token{}, errDown
+		}
 		token := *a.stored.Load()
 		return token, respond(ctx, time.Millisecond)
 	}
-	saveToken = func(ctx context.Context, token Token) error {
-		err := respond(ctx, time.Millisecond)
-		if err == nil {
-			a.stored.Store(&token)
-		}
-		return err
-	}
+	saveToken = a.save
 	refresh = a.rotate
 	return a
+}
+
+// save replaces only the old token, as the manual demands.
+func (a *account) save(ctx context.Context, token, old Token) error {
+	if a.down.Load() {
+		return errDown
+	}
+	if err := respond(ctx, time.Millisecond); err != nil {
+		return err
+	}
+	if stored := a.stored.Load(); *stored == old {
+		a.stored.CompareAndSwap(stored, &token)
+	}
+	return nil
+}
+
+// outage takes the token and the locks away for d.
+func (a *account) outage(d time.Duration) {
+	a.down.Store(true)
+	end := a.kit.Outage()
+	time.AfterFunc(d, func() {
+		a.down.Store(false)
+		end()
+	})
+}
+
+// useSecondInstance makes the sample's next calls those of another process.
+func (a *account) useSecondInstance(t *testing.T) {
+	second, err := mutex.New(a.kit.Client.Store(), mutex.Config{NoBreaker: true})
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, second.Close(context.Background())) })
+	locks = second
+}
+
+// begin calls the sample in the background, and returns after a second. The function wait returns the call's error.
+func begin(t *testing.T) (wait func() error) {
+	result := make(chan error, 1)
+	go func() {
+		_, err := currentToken(t.Context())
+		result <- err
+	}()
+	time.Sleep(time.Second)
+	synctest.Wait()
+	return func() error { return <-result }
 }
 
 // rotate takes longer than the TTL and Drain together.
@@ -161,5 +206,105 @@ func TestTokenRefreshThatHangsFreesTheLock(t *testing.T) {
 
 		refresh = a.rotate
 		expect(t, 1)
+	})
+}
+
+func TestTokenSurvivesAnOutage(t *testing.T) {
+	for _, length := range []time.Duration{time.Minute, 50 * time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			a := newAccount(t)
+			a.afterRotation = func() { a.outage(length) }
+			first := begin(t)
+
+			a.useSecondInstance(t)
+			time.Sleep(length / 2)
+			_, err := currentToken(t.Context())
+			assert.ErrorIs(t, err, errDown)
+
+			assert.ErrorIs(t, first(), mutex.ErrLost)
+			expect(t, 1)
+			assert.Zero(t, a.rejected.Load())
+		})
+	}
+}
+
+func TestTokenKeepsItsLockWhileTheSaveHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newAccount(t)
+		back := time.Now().Add(5 * time.Minute)
+		saveToken = func(ctx context.Context, token, old Token) error {
+			if time.Now().Before(back) {
+				return respond(ctx, 24*time.Hour)
+			}
+			return a.save(ctx, token, old)
+		}
+		first := begin(t)
+
+		a.useSecondInstance(t)
+		expect(t, 1)
+		assert.NoError(t, first())
+		assert.Zero(t, a.rejected.Load())
+	})
+}
+
+// A freeze is imitated by a step that ignores its context for a while, and by taking the lock away meanwhile.
+func TestTokenSurvivesAFreeze(t *testing.T) {
+	for step, length := range map[string]time.Duration{"refresh": 4 * time.Minute, "save": 24 * time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			a := newAccount(t)
+			freeze := sync.OnceFunc(func() { time.Sleep(length) })
+			if step == "refresh" {
+				a.afterRotation = freeze
+			}
+			saveToken = func(ctx context.Context, token, old Token) error {
+				freeze()
+				return a.save(ctx, token, old)
+			}
+			first := begin(t)
+			time.Sleep(time.Minute)
+			a.kit.Lose("token")
+
+			a.useSecondInstance(t)
+			_, err := currentToken(t.Context())
+			assert.ErrorIs(t, err, errReused, "the manual warns of this")
+
+			assert.ErrorIs(t, first(), mutex.ErrLost)
+			assert.EqualValues(t, 1, a.stored.Load().serial, "frozen during the %s", step)
+		})
+	}
+}
+
+func TestTokenIsNotOverwrittenByALateSave(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newAccount(t)
+		var saves atomic.Int64
+		saveToken = func(ctx context.Context, token, old Token) error {
+			err := a.save(ctx, token, old)
+			if saves.Add(1) > 1 {
+				return err
+			}
+			time.Sleep(3 * tokenLasts / 2) // the process freezes, and misses the response
+			return ctx.Err()
+		}
+		first := begin(t)
+		time.Sleep(time.Minute)
+		a.kit.Lose("token")
+
+		a.useSecondInstance(t)
+		time.Sleep(tokenLasts)
+		expect(t, 2)
+
+		assert.ErrorIs(t, first(), mutex.ErrLost)
+		assert.EqualValues(t, 3, saves.Load())
+		expect(t, 2)
+	})
+}
+
+func TestTokenSaveThatKeepsFailingIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		newAccount(t)
+		saveToken = func(context.Context, Token, Token) error { return errDown }
+		_, err := currentToken(t.Context())
+		assert.ErrorIs(t, err, errDown)
 	})
 }
