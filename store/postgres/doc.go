@@ -20,7 +20,7 @@
 //
 // A quiet process uses one connection, and a second one while it listens for a release. The pool grows when the
 // process is busy, and by one connection in a short stall, or by about ten in a long one. A surplus is closed within
-// about ten seconds, and the last connection after three to four idle minutes.
+// about ten seconds. See docs/stores.md for when the last connection is closed.
 //
 // Each session asks the server for frequent TCP keepalives, so that it ends within 30 s if a network outage has cost the
 // Store its connection. Values for tcp_keepalives_idle, tcp_keepalives_interval and tcp_user_timeout in the connection
