@@ -20,11 +20,14 @@
 //
 // A process cannot read the server's clock. But it knows that the server received a request after the process sent it.
 // So it trusts the lease for TTL − Margin, counted from when it sent the last request that is known to have succeeded.
-// Time during which the machine was suspended counts too.
 //
 // For example, take a TTL of 30 s and a Margin of 3 s. The lease is acquired at 0 s and renewed at 10 s, and then the
 // network fails. The context is canceled at 37 s. The lease expires at 40 s at the earliest, so the work has 3 s to
 // stop.
+//
+// Go's monotonic clock stops while the machine is suspended, but the lease keeps aging. A guard therefore takes the greater
+// of two readings as the age of a lease: the monotonic clock plus the time spent suspended, and the wall clock. It compares
+// them several times per Margin. Setting the wall clock forward can end locks early, and setting it back has no effect.
 //
 // # States
 //
