@@ -83,6 +83,37 @@ func TestLastFailureHasItsTickTimeAndHost(t *testing.T) {
 	})
 }
 
+func TestBackfillDoesNotHideTheFailureOfTheLatestTick(t *testing.T) {
+	withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
+		const latest = "failed (<i>disk</i> full) by web1 began Jan 2, 2000, 00:00:00 UTC tick 2000-01-02T00:00:00Z"
+		first := time.Now()
+		time.Sleep(24 * time.Hour)
+		_, err := locks.OncePerTick(t.Context(), "report", hourly{}, fail)
+		require.Error(t, err)
+
+		repeat := func(tick time.Time, work func(context.Context) error) {
+			time.Sleep(time.Second)
+			ran, _ := locks.OncePerTick(t.Context(), "report", hourly{}, work, mutex.WithRepeat(tick))
+			require.True(t, ran)
+		}
+		for hour := range jobs.Kept + 1 {
+			repeat(first.Add(time.Duration(hour)*time.Hour), succeed)
+		}
+		repeat(first, fail)
+
+		text := textOf(st)
+		assert.Contains(t, text, "report failed <i>disk</i> full web1 0s 12s ago Jan 2, 00:00:00 UTC tick 2000-01-02T00:00:00Z")
+		assert.Contains(t, text, "failed (repetition; <i>disk</i> full) by web1")
+		assert.Equal(t, jobs.Kept-1, strings.Count(text, "succeeded (repetition) by web1"))
+		assert.Contains(t, text, latest)
+
+		for range jobs.Kept {
+			repeat(first.Add(24*time.Hour), succeed)
+		}
+		assert.Equal(t, slices.Repeat([]string{"succeeded"}, jobs.Kept), marksOf(st))
+	})
+}
+
 func TestPausesDisplaceNoRun(t *testing.T) {
 	withJobs(t, func(t *testing.T, st *memory.Store, locks *mutex.Client) {
 		for range jobs.Kept + 2 {

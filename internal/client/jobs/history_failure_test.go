@@ -54,6 +54,7 @@ func TestFailureLastsUntilItsOwnTickOrALaterOneHasSucceeded(t *testing.T) {
 		return Run{Name: "sync", Tick: today.AddDate(0, 0, day), Outcome: outcome}
 	}
 	withoutTick := Run{Name: "sync", Outcome: Succeeded}
+	failedByHand := Run{Name: "sync", Outcome: Failed}
 	many := func(r Run) []Run { return slices.Repeat([]Run{r}, 3*Kept) }
 	one := func(runs ...Run) []Run { return runs }
 	oldTicks := many(repeated(-3, Succeeded))
@@ -62,22 +63,34 @@ func TestFailureLastsUntilItsOwnTickOrALaterOneHasSucceeded(t *testing.T) {
 		oldestFirst []Run
 		want        Outcome
 	}{
-		"an earlier tick":             {one(scheduled(0, Failed), repeated(-1, Succeeded)), Failed},
-		"an earlier tick by hand":     {one(scheduled(0, Failed), manual(-1, Succeeded)), Failed},
-		"its own tick":                {one(scheduled(0, Failed), repeated(0, Succeeded)), ""},
-		"a later tick":                {one(repeated(-2, Failed), repeated(-1, Succeeded)), ""},
-		"a run without a tick":        {one(scheduled(0, Failed), withoutTick), ""},
-		"an edited schedule":          {one(scheduled(0, Failed), scheduled(-1, Succeeded)), ""},
-		"a clock that was ahead":      {one(scheduled(365, Failed), scheduled(0, Succeeded)), ""},
-		"behind another failure":      {one(scheduled(0, Lost), repeated(-2, Failed), repeated(-1, Succeeded)), Lost},
-		"many ticks after a failure":  {slices.Concat(one(scheduled(0, Failed)), oldTicks), Failed},
-		"many ticks after a crash":    {slices.Concat(one(scheduled(0, Running)), oldTicks), Unfinished},
-		"many after a repetition":     {slices.Concat(one(scheduled(-1, Succeeded), repeated(0, Stopped)), oldTicks), Stopped},
-		"many after an older failure": {slices.Concat(one(scheduled(0, Succeeded), repeated(-1, Failed)), oldTicks), Failed},
-		"many failures in between":    {slices.Concat(one(scheduled(0, Lost)), many(repeated(-3, Failed)), oldTicks), Lost},
-		"while it is being repeated":  {slices.Concat(one(scheduled(0, Failed)), oldTicks, one(repeated(0, Running))), Failed},
-		"many ticks after the repair": {slices.Concat(one(scheduled(0, Failed)), oldTicks, one(repeated(0, Succeeded)), oldTicks), ""},
-		"many crashes":                {many(scheduled(0, Running)), Unfinished},
+		"an earlier tick":              {one(scheduled(0, Failed), repeated(-1, Succeeded)), Failed},
+		"an earlier tick by hand":      {one(scheduled(0, Failed), manual(-1, Succeeded)), Failed},
+		"its own tick":                 {one(scheduled(0, Failed), repeated(0, Succeeded)), ""},
+		"a later tick":                 {one(repeated(-2, Failed), repeated(-1, Succeeded)), ""},
+		"a run without a tick":         {one(scheduled(0, Failed), withoutTick), ""},
+		"an edited schedule":           {one(scheduled(0, Failed), scheduled(-1, Succeeded)), ""},
+		"a clock that was ahead":       {one(scheduled(365, Failed), scheduled(0, Succeeded)), ""},
+		"behind another failure":       {one(scheduled(0, Lost), repeated(-2, Failed), repeated(-1, Succeeded)), Lost},
+		"many ticks after a failure":   {slices.Concat(one(scheduled(0, Failed)), oldTicks), Failed},
+		"many ticks after a crash":     {slices.Concat(one(scheduled(0, Running)), oldTicks), Unfinished},
+		"many after a repetition":      {slices.Concat(one(scheduled(-1, Succeeded), repeated(0, Stopped)), oldTicks), Stopped},
+		"many after an older failure":  {slices.Concat(one(scheduled(0, Succeeded), repeated(-1, Failed)), oldTicks), Failed},
+		"many failures in between":     {slices.Concat(one(scheduled(0, Lost)), many(repeated(-3, Failed)), oldTicks), Lost},
+		"while it is being repeated":   {slices.Concat(one(scheduled(0, Failed)), oldTicks, one(repeated(0, Running))), Failed},
+		"many ticks after the repair":  {slices.Concat(one(scheduled(0, Failed)), oldTicks, one(repeated(0, Succeeded)), oldTicks), ""},
+		"a failed earlier tick":        {one(scheduled(0, Lost), repeated(-2, Failed)), Lost},
+		"many failed earlier ticks":    {slices.Concat(one(scheduled(0, Running)), many(repeated(-3, Failed))), Unfinished},
+		"a failure of its own tick":    {one(scheduled(0, Lost), repeated(0, Failed)), Failed},
+		"a newer failure on schedule":  {one(scheduled(365, Lost), scheduled(0, Failed)), Failed},
+		"a newer failure by hand":      {one(scheduled(0, Lost), failedByHand), Failed},
+		"no tick, then an earlier one": {one(scheduled(0, Succeeded), failedByHand, repeated(-1, Succeeded)), Failed},
+		"no tick, then a failed one":   {one(scheduled(0, Succeeded), failedByHand, repeated(-1, Lost)), Failed},
+		"no tick, then the latest one": {one(scheduled(0, Succeeded), withoutTick, failedByHand, repeated(0, Succeeded)), ""},
+		"no tick, and none before":     {one(withoutTick, failedByHand, repeated(-1, Succeeded)), ""},
+		"no tick, amid a backfill":     {one(scheduled(0, Succeeded), repeated(-2, Succeeded), failedByHand, repeated(-1, Succeeded)), Failed},
+		"no tick, then many":           {slices.Concat(one(scheduled(0, Succeeded), failedByHand), oldTicks), Failed},
+		"no tick, then the repair":     {slices.Concat(one(scheduled(0, Succeeded), failedByHand), oldTicks, one(withoutTick), oldTicks), ""},
+		"many crashes":                 {many(scheduled(0, Running)), Unfinished},
 	} {
 		t.Run(name, func(t *testing.T) {
 			st := memory.New()
@@ -104,6 +117,54 @@ func TestFailureLastsUntilItsOwnTickOrALaterOneHasSucceeded(t *testing.T) {
 			assert.LessOrEqual(t, len(stored), Kept+2)
 		})
 	}
+}
+
+// A failure without a tick stays open because of an older success, so that success must outlast the pruning of every slot.
+func TestPruningDoesNotEndAFailureWithoutATick(t *testing.T) {
+	today := time.Now().Truncate(time.Hour)
+	st := memory.New()
+	began := today
+	add := func(slot int, outcome Outcome, origin Origin, tick time.Time) Run {
+		began = began.Add(time.Millisecond)
+		r := inSlot(slot, 2, outcome, 0)
+		r.Owner = store.NewOwner("web")
+		r.Began = began
+		r.Origin = origin
+		r.Tick = tick
+		_, err := st.Acquire(t.Context(), r.claim(time.Hour))
+		require.NoError(t, err)
+		require.NoError(t, prune(t.Context(), st, r.Name, time.Hour))
+		return r
+	}
+
+	add(1, Succeeded, Regular, today)
+	add(1, Succeeded, Manual, time.Time{})
+	want := add(1, Failed, Manual, time.Time{})
+	for i := range 4 * Kept {
+		add(1+i%2, Succeeded, Repeated, today.AddDate(0, 0, -1))
+
+		history, err := ReadSlots(t.Context(), st, "sync")
+		require.NoError(t, err)
+		failure, _ := history.Failure()
+		require.Equal(t, want.Owner, failure.Owner, "after %d repetitions", i+1)
+	}
+
+	add(2, Succeeded, Repeated, today)
+	history, err := ReadSlots(t.Context(), st, "sync")
+	require.NoError(t, err)
+	_, failed := history.Failure()
+	assert.False(t, failed)
+}
+
+func TestOnlyACrashNamesItsSlot(t *testing.T) {
+	withoutNumber := inSlot(2, 3, Unfinished, 0)
+	withoutNumber.Slot = 0 // Version 2 of the record does not state it.
+
+	assert.Equal(t, "never ended (in slot 1)", inSlot(1, 2, Unfinished, 0).Summary())
+	assert.Equal(t, "never ended (in slot 2)", inSlot(2, 2, Unfinished, 0).Summary())
+	assert.Equal(t, "never ended (in slot 2)", withoutNumber.Summary())
+	assert.Equal(t, "never ended", inSlot(1, 1, Unfinished, 0).Summary())
+	assert.Equal(t, "failed", inSlot(2, 2, Failed, 0).Summary())
 }
 
 // slotWorld runs the job "sync" in several slots, and remembers what has really happened.

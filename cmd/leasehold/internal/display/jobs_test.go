@@ -45,6 +45,27 @@ BEGAN                      BY   TOOK  OUTCOME
 	assert.Equal(t, tick.UTC(), NewRunRow(runs[1]).Tick)
 }
 
+func TestOnlyARepetitionIsMarked(t *testing.T) {
+	tick := time.Date(2027, 1, 5, 0, 0, 0, 0, time.UTC)
+	run := jobs.Run{Owner: store.NewOwner("web1"), Began: tick, Tick: tick, Took: time.Second, Outcome: jobs.Failed, Code: 3}
+	outputs := func(origin jobs.Origin) (wide, narrow, asJSON string) {
+		run.Origin = origin
+		var encoded strings.Builder
+		assert.NoError(t, JSON(&encoded, NewRunRow(run)))
+		return Runs([]jobs.Run{run}, 0), Runs([]jobs.Run{run}, 90), encoded.String()
+	}
+
+	wide, narrow, asJSON := outputs(jobs.Repeated)
+	assert.Contains(t, wide, "web1  1s    failed (repetition; exit code 3)  2027-01-05T00:00:00Z\n")
+	assert.Contains(t, narrow, "web1  1s    failed (tick 2027-01-05T00:00:00Z; repetition;")
+	assert.Contains(t, asJSON, `"repetition":true`)
+
+	for _, origin := range []jobs.Origin{jobs.Regular, jobs.Manual} {
+		wide, narrow, asJSON := outputs(origin)
+		assert.NotContains(t, wide+narrow+asJSON, "repetition")
+	}
+}
+
 func TestLastRunsSayThatAJobIsPartlyPaused(t *testing.T) {
 	run := jobs.Run{Outcome: jobs.Succeeded}
 	assert.Equal(t, `NAME    LAST SUCCESS  LAST RUN  OUTCOME
