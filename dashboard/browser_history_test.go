@@ -3,6 +3,7 @@ package dashboard_test
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"testing"
@@ -51,6 +52,13 @@ func record(t *testing.T, job string, day, code int, detail string) store.Lease 
 	return lease(fmt.Sprint(store.Records, job, " #", day), fmt.Sprint("web", day), string(text), 0, 30)
 }
 
+// overlapWithFocus is a function in JavaScript. It returns how many pixels of the focused control's height a notice covers.
+const overlapWithFocus = `(selector => {
+	const notice = $(selector).getBoundingClientRect();
+	const focus = document.activeElement.getBoundingClientRect();
+	return Math.max(Math.min(notice.bottom, focus.bottom) - Math.max(notice.top, focus.top), 0);
+})`
+
 func TestHistoryInChromium(t *testing.T) {
 	pace.Long(t)
 	b := startBrowser(t)
@@ -94,6 +102,33 @@ func TestHistoryInChromium(t *testing.T) {
 	b.await(selected)
 	show(scene{leases: append(failing, record(t, "z", 4, 0, ""))})
 	b.await(`$("#jobs tbody tr:last-child").dataset.name == "z" && $$("[data-name=z] li").length == 4 && ` + selected + ` && ` + readable)
+
+	t.Log("at any width, a tick stays on one line, and within its column")
+	const ticksFit = `$$(".tick").filter(tick => tick.checkVisibility()).every(tick => {
+		const box = tick.getBoundingClientRect();
+		const column = tick.closest("li > span, td, th").getBoundingClientRect();
+		return box.height < 25 && box.right < column.right + 16; // It may reach into the gap after its column.
+	})`
+	for _, width := range []int{320, 880, 945, 1024, 1400} {
+		b.emulate(width, 700, "light")
+		b.await(fmt.Sprint(`document.documentElement.scrollWidth == `, width, ` && `, ticksFit))
+	}
+
+	t.Log("no notice covers the focus, whichever way it moves")
+	walk := func(modifiers int, notice string) {
+		for range 20 {
+			b.call("Input.dispatchKeyEvent", params{"type": "keyDown", "key": "Tab", "windowsVirtualKeyCode": '\t', "modifiers": modifiers})
+			require.Zero(t, b.number(overlapWithFocus+`("`+notice+`")`), notice)
+		}
+	}
+	const shift = 8
+	show(scene{leases: records, err: os.ErrDeadlineExceeded})
+	b.await(`$("#jobs tbody tr:last-child summary").focus(), $("#age") != null`)
+	walk(shift, "#problem")
+	b.emulate(375, 700, "light")
+	b.await(`$("#pause").click(), $("#jobs summary").focus(), true`)
+	walk(0, "#frozen")
+	b.await(`$("#pause").click(), true`)
 
 	t.Log("a link of the summary keeps the focus while another link appears before it")
 	show(scene{leases: records})
