@@ -3,11 +3,10 @@ package mutexpgx
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
@@ -26,6 +25,7 @@ type transaction struct {
 	db      database
 	fn      func(context.Context, pgx.Tx) error
 
+	conn *pgxpool.Conn // nil unless db is a *pgxpool.Pool
 	tx   pgx.Tx
 	over bool // Commit was called, so End must not roll back, which a mock would reject
 }
@@ -56,30 +56,40 @@ func (t *transaction) Begin(work context.Context, level sql.IsolationLevel) (_ a
 		return nil, err
 	}
 
-	for retries := t.maxRetries(); ; retries-- {
-		t.tx, err = t.db.BeginTx(work, pgx.TxOptions{IsoLevel: isoLevel})
-		retry := err != nil && retries > 0 && work.Err() == nil && t.isDead(err)
-		if !retry {
-			return t.tx, err
+	options := pgx.TxOptions{IsoLevel: isoLevel}
+	if pool, ok := t.db.(*pgxpool.Pool); ok {
+		err = t.beginOnPool(work, pool, options)
+	} else {
+		t.tx, err = t.db.BeginTx(work, options)
+	}
+	return t.tx, err
+}
+
+// beginOnPool allows a retry for each connection of the pool, as long as the budget lasts. After a failover they are all
+// dead, and the pool notices that by itself only for those that have been idle for a second.
+//
+// It acquires the connection in a step of its own, because a failed login has no error type that covers every pool and its
+// hooks. A login is never retried, because that would only add to the load of a server that is down or full.
+func (t *transaction) beginOnPool(work context.Context, pool *pgxpool.Pool, options pgx.TxOptions) (err error) {
+	var budget dialect.BeginBudget
+	for retries := pool.Stat().TotalConns(); ; retries-- {
+		t.conn, err = pool.Acquire(work)
+		if err != nil {
+			return err
+		}
+
+		sent := time.Now()
+		t.tx, err = t.conn.BeginTx(work, options)
+		if err == nil {
+			return nil
+		}
+		t.conn.Release()
+
+		retry := retries > 0 && work.Err() == nil && t.dialect.Disconnected(err)
+		if !retry || !budget.AllowsRetry(sent) {
+			return err
 		}
 	}
-}
-
-// maxRetries allows a retry for each connection of a pool. After a failover they are all dead, and the pool notices that
-// by itself only for those that have been idle for a second.
-func (t *transaction) maxRetries() int32 {
-	pool, ok := t.db.(*pgxpool.Pool)
-	if !ok {
-		return 0
-	}
-	return pool.Stat().TotalConns()
-}
-
-// isDead reports whether err comes from an open connection that has broken. A failure to connect is not retried, because
-// that would only add to the load of a server that is down or full.
-func (t *transaction) isDead(err error) bool {
-	_, connecting := errors.AsType[*pgconn.ConnectError](err)
-	return !connecting && t.dialect.Disconnected(err)
 }
 
 func (t *transaction) Run(work context.Context) error { return t.fn(work, t.tx) }
@@ -92,5 +102,8 @@ func (t *transaction) Commit(ctx context.Context) error {
 func (t *transaction) End(ctx context.Context) {
 	if !t.over {
 		_ = t.tx.Rollback(ctx)
+	}
+	if t.conn != nil {
+		t.conn.Release()
 	}
 }
