@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/aaravsoft/leasehold/internal/client/progress"
 	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/mutex/mutexpgx"
 	"github.com/aaravsoft/leasehold/mutex/mutextest"
@@ -120,6 +121,14 @@ func TestDoTx(t *testing.T) {
 			db.begin = io.EOF
 			require.ErrorIs(t, mutexpgx.DoTx(t.Context(), kit.Client, db, "job", nothing), io.EOF)
 			require.Len(t, db.levels, 1)
+		},
+		"a refusal invites a retry only if it is not under another lock": func(t *testing.T, kit *mutextest.Kit, db *fake) {
+			guard, err := kit.Client.Lock(t.Context(), "order")
+			require.NoError(t, err)
+			defer guard.Unlock()
+			kit.Hold("job")
+			require.True(t, progress.SafeToRetry(mutexpgx.DoTx(t.Context(), kit.Client, db, "job", nothing, mutex.WithWait(0))))
+			require.False(t, progress.SafeToRetry(mutexpgx.DoTx(guard.Context(), kit.Client, db, "job", nothing, mutex.WithWait(0))))
 		},
 		"a nil function unlocks the guard": func(t *testing.T, kit *mutextest.Kit, db *fake) {
 			guard, err := kit.Client.Lock(t.Context(), "job")
