@@ -30,7 +30,7 @@ type postgresCluster struct {
 
 func TestPostgres(t *testing.T) {
 	t.Parallel()
-	primary := pgtest.Start(t)
+	primary := pgtest.Start(t, "wal_level = logical") // only then does a publication matter
 	p := postgresCluster{
 		primary: primary, standby: primary.Standby(t, "b", ""), store: must(postgres.Open(primary.DSN(), postgres.Config{})),
 		env:          []string{"PATH=" + os.Getenv("PATH"), storeVar + "=" + strings.Replace(primary.DSN(), "postgres@", "app@", 1)},
@@ -88,6 +88,7 @@ func (p postgresCluster) testPublication(t *testing.T) {
 	assert.Equal(t, "the table is ready\n", out)
 	assert.Contains(t, errs, `the publication "everything"`)
 	assert.Contains(t, errs, advice)
+	assert.Contains(t, errs, "REFRESH PUBLICATION")
 
 	code, _, errs = inProcess(t, admin, "schema", "--apply", "--table", "published")
 	assert.Zero(t, code)

@@ -8,6 +8,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// PowerShell joins the lines of "$(leasehold schema)", so a line comment would hide the rest of the script.
+func TestSchemaScriptHasNoLineComment(t *testing.T) {
+	t.Parallel()
+	for _, dsn := range []string{"postgres://app@db/orders", "mysql://app@db/orders", "sqlserver://app@db?database=orders"} {
+		code, out, errs := inProcess(t, nil, "schema", "--grant", "app", "--store", dsn)
+		require.Zero(t, code, errs)
+		assert.Contains(t, out, "GRANT")
+		assert.NotRegexp(t, "--|#", out)
+	}
+}
+
 func TestSchemaScript(t *testing.T) {
 	t.Parallel()
 	code, out, errs := inProcess(t, nil, "schema", "--grant", "the app", "--table", "Locks")

@@ -2,6 +2,12 @@ package postgres
 
 import "context"
 
+// feedsSubscribers is true if the server can have a subscriber. A test server often cannot, although the application's
+// migrations have given it a publication. PostgreSQL 19 raises effective_wal_level as soon as it has a logical replication
+// slot, even if wal_level is replica. Earlier versions lack that setting.
+const feedsSubscribers = `coalesce(current_setting('effective_wal_level', true), current_setting('wal_level')) = 'logical'
+	AND current_setting('max_wal_senders') <> '0'`
+
 // These queries find a publication that would include the table $1, whose schema is $2. They find none if the table exists,
 // because then only its sequence is missing, or another session has just created it.
 const (
@@ -9,6 +15,7 @@ const (
 FROM pg_publication
 WHERE puballtables
 	AND to_regclass($1) IS NULL
+	AND ` + feedsSubscribers + `
 ORDER BY 1`
 
 	publishesSchemaSQL = `SELECT p.pubname::text
@@ -19,6 +26,7 @@ JOIN pg_namespace AS n
 	ON n.oid = pn.pnnspid
 WHERE n.nspname = $2
 	AND to_regclass($1) IS NULL
+	AND ` + feedsSubscribers + `
 ORDER BY 1`
 )
 

@@ -18,11 +18,12 @@ import (
 // A publication covers a whole database, so the cases take turns in one that no other test uses.
 func TestEnsureSchemaUnderAPublication(t *testing.T) {
 	t.Parallel()
-	shared := pgtest.Shared(t)
+	shared := pgtest.Start(t, "wal_level = logical").DSN()
 	dsn := onDatabase(shared, newDatabase(t, shared))
 	script, err := postgres.Schema(postgres.Config{})
 	require.NoError(t, err)
 
+	const lastSteps = `; grant the subscription's role .*SELECT.*REFRESH PUBLICATION on each subscriber`
 	publish := func(t *testing.T, tables string) {
 		exec(t, dsn, "CREATE PUBLICATION reports FOR "+tables)
 		t.Cleanup(func() { exec(t, dsn, "DROP PUBLICATION reports; DROP SCHEMA IF EXISTS leasehold CASCADE") })
@@ -31,7 +32,7 @@ func TestEnsureSchemaUnderAPublication(t *testing.T) {
 		s := open(t, dsn, cfg)
 		err := s.EnsureSchema(t.Context())
 		require.ErrorIs(t, err, store.ErrMisconfigured)
-		assert.Regexp(t, `"reports".*schema --apply.*each PostgreSQL subscriber.*then on this database`, err)
+		assert.Regexp(t, `"reports".*own locks.*schema --apply.*each PostgreSQL subscriber.*then on this database`+lastSteps, err)
 
 		f := finding(t, s, "table")
 		assert.Contains(t, f.Found, "does not exist")
@@ -65,6 +66,12 @@ func TestEnsureSchemaUnderAPublication(t *testing.T) {
 		assertLocks(t, dsn, postgres.Config{})
 	})
 
+	t.Run("the script works with its lines joined", func(t *testing.T) {
+		publish(t, "ALL TABLES")
+		exec(t, dsn, strings.ReplaceAll(script, "\n", " "))
+		assertLocks(t, dsn, postgres.Config{})
+	})
+
 	t.Run("a person can ask for the table", func(t *testing.T) {
 		publish(t, "ALL TABLES")
 		var warnings []string
@@ -75,7 +82,7 @@ func TestEnsureSchemaUnderAPublication(t *testing.T) {
 		err := open(t, dsn, postgres.Config{Table: "lease.Leases"}).EnsureSchema(ctx)
 		require.ErrorIs(t, err, store.ErrMisconfigured, "a mistaken name is still refused")
 		require.Len(t, warnings, 1)
-		assert.Regexp(t, `"reports".*each PostgreSQL subscriber, if there is one$`, warnings[0])
+		assert.Regexp(t, `"reports".*own locks.*each PostgreSQL subscriber, if there is one`+lastSteps, warnings[0])
 	})
 
 	t.Run("a missing sequence is created, but a missing table is not", func(t *testing.T) {
@@ -123,6 +130,24 @@ func TestEnsureSchemaUnderAPublication(t *testing.T) {
 		publish(t, "ALL TABLES")
 		assertLocks(t, limitedRole(t, "pg_publication"), postgres.Config{Schema: "public"})
 	})
+}
+
+func TestEnsureSchemaIgnoresAPublicationThatCanHaveNoSubscriber(t *testing.T) {
+	t.Parallel()
+	for _, settings := range []string{"wal_level = replica", "wal_level = logical\nmax_wal_senders = 0"} {
+		t.Run(settings, func(t *testing.T) {
+			t.Parallel()
+			dsn := pgtest.Start(t, settings).DSN()
+			exec(t, dsn, "CREATE PUBLICATION reports FOR ALL TABLES")
+			if !isBefore15(finding(t, open(t, dsn, postgres.Config{}), "connection").Found) {
+				exec(t, dsn, "CREATE SCHEMA leasehold; CREATE PUBLICATION locks FOR TABLES IN SCHEMA leasehold")
+			}
+
+			s := open(t, dsn, postgres.Config{})
+			assert.NotContains(t, finding(t, s, "table").Remedy, "publication")
+			assert.NoError(t, s.EnsureSchema(t.Context()))
+		})
+	}
 }
 
 func isBefore15(connection string) bool {
