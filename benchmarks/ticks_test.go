@@ -23,8 +23,8 @@ func (s dailySince) Next(t time.Time) time.Time {
 // startJob starts a job, and reports whether it has run.
 type startJob func(ctx context.Context, locks *mutex.Client, name string) (ran bool, err error)
 
-// BenchmarkScheduledJob compares OncePerTick with Once on PostgreSQL. The two take turns, so that other load on the
-// machine affects both.
+// BenchmarkScheduledJob compares OncePerTick with Once on PostgreSQL, and with OncePerTick under WithReopenOnCrash. They
+// take turns, so that other load on the machine affects all of them.
 func BenchmarkScheduledJob(b *testing.B) {
 	server := meteredPostgres(b).behindProxy(b)
 	st := server.store(b)
@@ -38,6 +38,9 @@ func BenchmarkScheduledJob(b *testing.B) {
 		},
 		"OncePerTick": func(ctx context.Context, locks *mutex.Client, name string) (bool, error) {
 			return locks.OncePerTick(ctx, name, schedule, nothing, mutex.WithHistory(time.Hour))
+		},
+		"WithReopenOnCrash": func(ctx context.Context, locks *mutex.Client, name string) (bool, error) {
+			return locks.OncePerTick(ctx, name, schedule, nothing, mutex.WithHistory(time.Hour), mutex.WithReopenOnCrash())
 		},
 	}
 

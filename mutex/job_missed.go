@@ -10,6 +10,7 @@ import (
 
 // MissedTick returns the latest tick of s that is at least within old, and reports whether the job has missed it. It gives
 // the same verdict as "leasehold check --schedule". For within, add up the job's longest run, its retries and some slack.
+// The tick has the time zone that [TickFromContext] describes.
 //
 // A tick is missed unless the job's history has a success for it, for a later tick, or for a run without a tick that began
 // after it. So a job that is paused, has never run or keeps no history misses its ticks. The age of a tick is measured by the
@@ -25,7 +26,7 @@ func (c *Client) MissedTick(
 	ctx context.Context, name string, s Schedule, within time.Duration,
 ) (tick time.Time, missed bool, err error) {
 	verdict, err := c.judgeTick(ctx, name, s, within)
-	return verdict.Tick.At, verdict.Missed, jobError("check", name, err)
+	return inZoneOf(s, verdict.Tick.At), verdict.Missed, jobError("check", name, err)
 }
 
 func (c *Client) judgeTick(ctx context.Context, name string, s Schedule, within time.Duration) (jobs.Verdict, error) {

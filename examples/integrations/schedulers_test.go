@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/aaravsoft/leasehold/mutex"
+	"github.com/aaravsoft/leasehold/mutex/mutextest"
 	"github.com/aaravsoft/leasehold/store/memory"
 )
 
@@ -82,6 +83,20 @@ func TestSchedulers(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTickHasTheZoneOfItsSchedule(t *testing.T) {
+	daily, err := cron.ParseStandard("CRON_TZ=Asia/Tokyo 0 3 * * *")
+	require.NoError(t, err)
+	locks := mutextest.New(t, mutex.Config{}).Client
+
+	ran, err := locks.OncePerTick(t.Context(), "export", daily, func(ctx context.Context) error {
+		tick, _ := mutex.TickFromContext(ctx)
+		assert.Equal(t, "2026-01-05T03:00:00+09:00", tick.Format(time.RFC3339))
+		return nil
+	}, mutex.WithRepeat(time.Date(2026, 1, 4, 18, 0, 0, 0, time.UTC)))
+	require.NoError(t, err)
+	assert.True(t, ran)
 }
 
 // task returns a task that does the job once per tick.

@@ -24,6 +24,22 @@
 // Because the pause occupies the job's own name, it keeps out every client of the table, even one that knows nothing
 // about pauses. [Operator.Resume] shortens the row to the end of the minimum hold again, and removes the mark.
 //
+// # When a tick is done
+//
+// Several functions look in the history for the run of a tick. They differ on purpose, because each has to err on another side:
+//
+//	function              decides whether           counts                                   because
+//	Tick.CoveredBy        a monitor stays quiet     a success for the tick, or a later one   newer work makes up for older work
+//	Run.madeUpBy          a failure is still shown  any later success, unless a person has   a schedule or a clock may have
+//	                                                chosen an earlier tick for it            changed since the failure
+//	Tick.SucceededIn      a start that is too late  a success for this very tick, even that  the start runs nothing in any case
+//	                      skips in silence          of a manual run
+//	Skip.considerOwnTick  a refused start skips in  a run that has taken this tick, and is   that run reports its own failure
+//	                      silence                   working, has succeeded or has the lock
+//	Tick.TakenByHold      the same, in a fleet that a minimum hold that began at this tick,  an instance without the schedule
+//	                      is moving to a schedule   unless its run is for another tick       records no tick
+//	Tick.DecidingRun      a free tick is retried    a success that has taken this very tick  a wrong skip would lose the tick
+//
 // # Files
 //
 //   - record.go and pause.go define the formats of records and pauses. Package redact removes their credentials.

@@ -22,6 +22,7 @@ import (
 type Cleaner struct {
 	open  context.Context
 	start func(task func())
+	hurry chan struct{} // a value ends the pause before the next round of attempts
 
 	mu        sync.Mutex // never held across a call to the store
 	orphans   map[string]*orphan
@@ -37,7 +38,7 @@ type orphan struct {
 // NewCleaner returns the cleaner of a client. start runs a task on a goroutine of that client. When open is canceled,
 // the cleaner makes a last round of attempts at once. That round also stops as soon as the store fails.
 func NewCleaner(open context.Context, start func(task func())) *Cleaner {
-	return &Cleaner{open: open, start: start, orphans: map[string]*orphan{}}
+	return &Cleaner{open: open, start: start, hurry: make(chan struct{}, 1), orphans: map[string]*orphan{}}
 }
 
 // GiveUp gives up an owner ID that protects no work, and deletes any row that it may have left. If that does not
@@ -129,6 +130,21 @@ func (c *Cleaner) Errors() (errs []error) {
 	return errs
 }
 
+// AwaitsStore reports whether a release has failed because the store is unavailable, and is still being retried.
+func (c *Cleaner) AwaitsStore() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(c.unreleased(), func(o *orphan) bool { return errors.Is(o.why, store.ErrUnavailable) })
+}
+
+// Hurry begins the next round of attempts now, for a process that waits only for them. It does not block.
+func (c *Cleaner) Hurry() {
+	select {
+	case c.hurry <- struct{}{}:
+	default:
+	}
+}
+
 // unreleased returns the orphans whose last release has failed, in random order. It is called with mu held.
 func (c *Cleaner) unreleased() (left []*orphan) {
 	for _, o := range c.orphans {
@@ -145,7 +161,11 @@ var repairBackoff = backoff.Policy{Min: 2 * time.Second, Max: time.Minute, Facto
 // repair retries the releases that have failed, in rounds, until none is left.
 func (c *Cleaner) repair() {
 	for n := 0; ; n++ {
-		backoff.Sleep(c.open, repairBackoff.Delay(n))
+		select {
+		case <-time.After(repairBackoff.Delay(n)):
+		case <-c.hurry:
+		case <-c.open.Done():
+		}
 
 		c.mu.Lock()
 		left := c.unreleased()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -47,6 +48,13 @@ func (s *unluckyStore) crashed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mishap == crashes && !s.until.IsZero()
+}
+
+// crash brings the mishap forward to now.
+func (s *unluckyStore) crash() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.until = time.Now()
 }
 
 // step is called before and after each request. It returns an error if the request or its response does not get through.
@@ -99,6 +107,13 @@ func (s *unluckyStore) Finish(_ context.Context, c store.Claim, hold time.Durati
 	return throughMishap(s, func(ctx context.Context) (store.Lease, error) { return s.Store.Finish(ctx, c, hold) })
 }
 
+func (s *unluckyStore) List(ctx context.Context, prefix string) iter.Seq2[store.Lease, error] {
+	if err := s.step(false); err != nil {
+		return func(yield func(store.Lease, error) bool) { yield(store.Lease{}, err) }
+	}
+	return s.Store.List(ctx, prefix)
+}
+
 // tickLedger counts, independently of the locks, what has happened to each tick.
 type tickLedger struct {
 	mu      sync.Mutex
@@ -108,6 +123,8 @@ type tickLedger struct {
 
 	repetitions map[time.Time]int // the runs that a caller has asked for; they do not count as runs
 	successes   map[time.Time]int // of runs and repetitions
+
+	working []context.Context // the contexts of all runs and repetitions so far
 }
 
 func newTickLedger() *tickLedger {
@@ -144,6 +161,16 @@ func (l *tickLedger) add(to map[time.Time]int, tick time.Time) {
 	to[tick]++
 }
 
+// begin checks that no other work is still allowed to run.
+func (l *tickLedger) begin(ctx context.Context, t *testing.T) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, other := range l.working {
+		assert.True(t, other.Err() != nil || ctx.Err() != nil, "two runs overlap")
+	}
+	l.working = append(l.working, ctx)
+}
+
 // randomProcess starts the job once or twice for one tick.
 type randomProcess struct {
 	store  *unluckyStore
@@ -152,7 +179,10 @@ type randomProcess struct {
 	works  time.Duration
 	result error // what the work returns
 
-	repeats bool // its starts have WithRepeat
+	repeats bool   // its starts have WithRepeat
+	option  Option // its starts have this option, which may be nil
+
+	checkStart func(time.Time) // is called with the tick when a start, but not a repetition, begins to work
 }
 
 func newRandomProcess(random *rand.Rand, mem *memory.Store, tick time.Time) randomProcess {
@@ -215,9 +245,9 @@ func (p randomProcess) start(t *testing.T, c *Client, ledger *tickLedger) {
 	}
 
 	_, err := c.OncePerTick(t.Context(), "job", multiplesOf(randomInterval), func(ctx context.Context) error {
-		assert.Zero(t, ledger.count(ledger.repetitions, p.tick), "a start runs a tick that has been repeated")
+		p.checkStart(p.tick)
 		return p.work(ctx, t, ledger, ledger.runs)
-	})
+	}, p.option)
 	p.noteError(ledger, err)
 }
 
@@ -231,7 +261,7 @@ func (p randomProcess) noteError(ledger *tickLedger, err error) {
 func (p randomProcess) repeat(t *testing.T, c *Client, ledger *tickLedger) {
 	ran, err := c.OncePerTick(t.Context(), "job", multiplesOf(randomInterval), func(ctx context.Context) error {
 		return p.work(ctx, t, ledger, ledger.repetitions)
-	}, WithRepeat(p.tick))
+	}, WithRepeat(p.tick), p.option)
 	assert.True(t, ran || err != nil, "a repetition is skipped in silence")
 	p.noteError(ledger, err)
 }
@@ -241,6 +271,7 @@ func (p randomProcess) work(ctx context.Context, t *testing.T, ledger *tickLedge
 	tick, _ := TickFromContext(ctx)
 	assert.Equal(t, p.tick, tick)
 	assert.False(t, time.Now().Before(tick), "the work has begun early")
+	ledger.begin(ctx, t)
 	if !p.store.crashed() {
 		ledger.add(began, tick)
 	}
@@ -299,6 +330,9 @@ func runRandomTicks(t *testing.T, seed uint64, total *randomOutcome) {
 		ticks = append(ticks, tick)
 		for range 2 + random.IntN(3) {
 			p := newRandomProcess(random, r.mem, tick)
+			p.checkStart = func(tick time.Time) {
+				assert.Zero(t, ledger.count(ledger.repetitions, tick), "a start runs a tick that has been repeated")
+			}
 			processes.Go(func() { p.run(t, ledger) })
 		}
 		if random.IntN(3) == 0 {

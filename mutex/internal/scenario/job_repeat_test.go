@@ -95,7 +95,7 @@ func TestRepeat(t *testing.T) {
 
 		other := r.client(Config{})
 		reportedSkip(t, other, "a repetition is still working, so this tick is skipped")
-		reportedSkip(t, other, "is not repeated", WithRepeat(r.start))
+		reportedSkip(t, other, "is not repeated; to wait for the name, give WithWait enough time", WithRepeat(r.start))
 		require.NoError(t, g.Unlock())
 		assert.True(t, startHourly(t, other))
 	})
@@ -130,12 +130,7 @@ func TestRepeat(t *testing.T) {
 
 	bubble(t, "it ends the reports of a crash", func(t *testing.T) {
 		r := newRig(t)
-		dying := &unluckyStore{Store: r.mem, mishap: crashes, left: 6} // in a renewal, after the run has been recorded
-		victim, err := New(dying, Config{})
-		require.NoError(t, err)
-		_, err = victim.OncePerTick(t.Context(), "job", everyHour, works(time.Hour, nil))
-		require.ErrorIs(t, err, ErrLost)
-		require.Error(t, victim.Close(t.Context()))
+		r.crashHourly()
 		time.Sleep(time.Minute)
 
 		c := r.healthy(Config{})
