@@ -117,11 +117,49 @@ func TestOutcomeSurvivesAnOutageAtTheEnd(t *testing.T) {
 		assert.False(t, r.tickIsTaken())
 	})
 
-	withRig(t, "a healthy store causes no wait", func(t *testing.T, r *rig) {
+	withRig(t, "the store responds, but cannot write the record", func(t *testing.T, r *rig) {
+		r.scheduleAt("@hourly")
+		r.outage(time.Minute, faultstore.Fault{Ops: faultstore.Acquire, Fail: refusesAll.Fail})
+		require.NoError(t, r.runWith(&fakeProcess{runs: 2 * time.Second}))
+		assert.Equal(t, "succeeded after 2s", r.lastRun())
+		assert.InDelta(t, 62, r.took.Seconds(), 2)
+	})
+
+	for how, fault := range map[string]faultstore.Fault{"fails": {Fail: refusesAll.Fail}, "hangs": {HangBefore: true}} {
+		withRig(t, "only the release of the tick "+how, func(t *testing.T, r *rig) {
+			r.scheduleAt("@hourly")
+			r.Reopen = true
+			fault.Ops = faultstore.Release
+			fault.Name = jobs.TickRow(r.Name, time.Now())
+			r.outage(4*time.Minute, fault)
+			require.Equal(t, ExitError(3), r.runWith(&fakeProcess{runs: 2 * time.Second, code: 3}))
+			_, err := r.rows.Get(t.Context(), fault.Name)
+			assert.ErrorIs(t, err, store.ErrNotFound)
+			assert.InDelta(t, 245, r.took.Seconds(), 5)
+		})
+	}
+
+	withRig(t, "a store that rejects the writes is not waited for", func(t *testing.T, r *rig) {
+		r.scheduleAt("@hourly")
+		r.outage(time.Hour, faultstore.Fault{Ops: faultstore.All, Fail: &store.MisconfiguredError{Remedy: "grant DELETE"}})
+		require.NoError(t, r.runWith(&fakeProcess{runs: 2 * time.Second}))
+		assert.Equal(t, 2*time.Second, r.took)
+	})
+
+	withRig(t, "a healthy store causes no wait, and gets no probe", func(t *testing.T, r *rig) {
 		r.scheduleAt("@hourly")
 		require.NoError(t, r.runWith(&fakeProcess{runs: time.Second}))
 		assert.Equal(t, time.Second, r.took)
 		assert.Empty(t, r.said.String())
+		assert.Equal(t, 2, r.faults.Calls(faultstore.Release), "one for the name, and one for the tick")
+	})
+
+	withRig(t, "a healthy store causes no notice after a loss", func(t *testing.T, r *rig) {
+		r.scheduleAt("@hourly")
+		time.AfterFunc(time.Second, r.breakLock)
+		require.ErrorIs(t, r.runWith(&fakeProcess{runs: time.Hour}), ErrLost)
+		assert.NotContains(t, r.said.String(), waitsForDatabase)
+		assert.False(t, r.isHeld())
 	})
 }
 
