@@ -50,7 +50,7 @@ func TestSkipIsSilentOnlyIfItIsRoutine(t *testing.T) {
 		"the tick's run has crashed": {recurring, skip(jobs.SkipCrashed, taken), `web1 has taken the tick of 2027-01-05T03:00:00Z; its run.*add --repeat 2027-01-05T03:00:00Z`, true},
 		"an earlier run still works": {recurring, skip(jobs.SkipOverdue, held), `web1.*; the previous run is still working`, true},
 		"other work has the name":    {recurring, skip(jobs.SkipOtherWork, held), `may not run on any instance`, true},
-		"a repetition meets a pause": {repeating, skip(jobs.SkipOperator, held), `how to free the name: leasehold show report\n`, true},
+		"a repetition meets a pause": {repeating, skip(jobs.SkipOperator, held), `give --wait enough time; .* how to free the name: leasehold show report\n`, true},
 		"an old tick has succeeded":  {waiting, doneLongAgo, `^$`, false},
 		"the tick is over":           {waiting, tooLate, `^leasehold: "report": the tick of 2027-01-05T03:00:00Z .*too long ago.*add --repeat 2027-01-05T03:00:00Z`, true},
 	} {

@@ -43,8 +43,8 @@ func (c *command) recordByHand(end error, took time.Duration) {
 	case err != nil:
 		c.Notices.Tell("the history of %s may lack this run: %s", display.Quote(c.Name), c.Explain(err))
 	case isJob:
-		c.Notices.Tell("recorded as a run of the job %s; for other work under its lock, add --history 0",
-			display.Quote(c.Name))
+		c.Notices.Tell("recorded as a run of the job %s; for other work under its lock, add --history 0; "+
+			"this run takes no tick, so to make up for one, use the job's --schedule with --repeat", display.Quote(c.Name))
 	}
 	if isJob {
 		c.tellIfTickIsIgnored()
