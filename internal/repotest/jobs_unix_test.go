@@ -27,16 +27,16 @@ func TestCommandsForJobs(t *testing.T) {
 	server := pgtest.Start(t)
 
 	for name, test := range map[string]func(*testing.T, machine){
-		"the zone must be replaced":         replaceZone,
-		"a tick that is taken is repeated":  repeatTakenTick,
-		"a tick that is free is repeated":   repeatFreeTick,
-		"several days are repeated":         repeatSeveralDays,
-		"a run by hand leaves a tick free":  leaveTickFree,
-		"Nagios learns the reason":          alertInNagios,
-		"a future tick is skipped":          skipFutureTick,
-		"a job is added without a run":      addJob,
-		"a schedule is changed":             changeSchedule,
-		"a pod's retry fails after a crash": retryCrashedPod,
+		"the zone must be replaced":        replaceZone,
+		"a tick that is taken is repeated": repeatTakenTick,
+		"a tick that is free is repeated":  repeatFreeTick,
+		"several days are repeated":        repeatSeveralDays,
+		"a run by hand leaves a tick free": leaveTickFree,
+		"Nagios learns the reason":         alertInNagios,
+		"a future tick is skipped":         skipFutureTick,
+		"a job is added without a run":     addJob,
+		"a schedule is changed":            changeSchedule,
+		"a pod is retried after a kill":    retryCrashedPod,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newMachine(t, bin, server)) })
 	}
@@ -60,7 +60,7 @@ func readJobCommands(t *testing.T) jobCommands {
 		alert:      excerpt(t, page, `\$ (leasehold check report .*)`),
 		nagios:     block("Nagios"),
 		repeatOne:  block("### Repeat a tick"),
-		repeatDays: block("For several days"),
+		repeatDays: block("A date is enough"),
 		skip:       block("### Skip a tick"),
 		change:     block("### Change a schedule"),
 		pause:      pause,
@@ -111,10 +111,9 @@ func repeatSeveralDays(t *testing.T, m machine) {
 		"2027-01-03", first.Format(time.DateOnly),
 		"2027-01-04", second.Format(time.DateOnly),
 		"2027-01-05", m.tick.Format(time.DateOnly),
-		"T03:00:00+01:00", m.tick.Format("T15:04:05Z"),
 	).Replace(m.repeatDays)
 
-	m.run(t, failing(loop))
+	m.expect(t, 1, failing(loop))
 	assert.Equal(t, 1, strings.Count(m.run(t, "leasehold history report"), "failed"), "the loop stops at a failure")
 
 	for range 2 {
@@ -146,7 +145,7 @@ func skipFutureTick(t *testing.T, m machine) {
 	m.run(t, m.pause)
 	assert.Empty(t, m.run(t, m.cronLine))
 	assert.Empty(t, m.run(t, m.retryLine))
-	m.expect(t, 75, m.skip)
+	m.expect(t, 75, onDayOf(m.tick, m.skip))
 
 	m.run(t, m.resume)
 	m.expect(t, 1, m.alert)
@@ -154,8 +153,9 @@ func skipFutureTick(t *testing.T, m machine) {
 }
 
 func addJob(t *testing.T, m machine) {
-	m.run(t, m.skip)
-	m.expect(t, 75, m.skip)
+	for range 2 {
+		m.run(t, onDayOf(m.tick, m.skip))
+	}
 	assert.Empty(t, m.run(t, m.cronLine))
 	assert.Empty(t, m.run(t, m.retryLine))
 	m.run(t, m.alert)
@@ -168,8 +168,9 @@ func changeSchedule(t *testing.T, m machine) {
 	edited := strings.NewReplacer("0 3 * * *", "0 5 * * *")
 	assert.Equal(t, ranFor(m.tick), m.run(t, m.cronLine))
 
-	m.run(t, m.change)
-	m.expect(t, 75, m.change)
+	for range 2 {
+		m.run(t, onDayOf(m.tick.Add(2*time.Hour), m.change))
+	}
 	for _, line := range []string{m.cronLine, m.retryLine} {
 		assert.Empty(t, m.run(t, line), "a machine with the old schedule")
 		assert.Empty(t, m.run(t, edited.Replace(line)), "a machine with the new schedule")
@@ -185,6 +186,11 @@ func changeSchedule(t *testing.T, m machine) {
 func (m machine) repeat(t *testing.T, tick time.Time) string {
 	printed := excerpt(t, m.repeatOne, `--repeat (\S+)`)
 	return m.run(t, strings.Replace(m.repeatOne, printed, tick.Format(time.RFC3339), 1))
+}
+
+// onDayOf returns a line that names the date of the tick.
+func onDayOf(tick time.Time, line string) string {
+	return strings.Replace(line, "TICK", tick.Format(time.DateOnly), 1)
 }
 
 // failing returns a line whose job fails.
@@ -207,11 +213,17 @@ func retryCrashedPod(t *testing.T, m machine) {
 	require.Error(t, first.Wait())
 
 	m.expect(t, 75, pod+" true")
+
+	_, err = m.server.Ask(t.Context(), "UPDATE leasehold.leases SET expires = expires - interval '30 s'") // the TTL passes
+	require.NoError(t, err)
+	assert.Contains(t, m.run(t, pod+" echo again 2>&1"), "has probably crashed\nagain\n")
+	m.expect(t, 75, pod+" true")
 }
 
 // machine runs printed commands with an empty lock table, and with a job that prints its tick.
 type machine struct {
 	jobCommands
+	server   *pgtest.Server
 	env      []string
 	dsn      string
 	password string    // the path of the file
@@ -222,6 +234,7 @@ func newMachine(t *testing.T, bin string, server *pgtest.Server) machine {
 	home := t.TempDir()
 	m := machine{
 		jobCommands: readJobCommands(t),
+		server:      server,
 		env:         []string{"HOME=" + home, "PATH=" + bin + ":" + os.Getenv("PATH")},
 		dsn:         server.DSN(),
 		password:    write(t, home, "password", "secret"),
