@@ -153,6 +153,7 @@ func TestOnlyTheGuardOfAMiddlewareIsExempt(t *testing.T) {
 
 func TestASecondLockIsLoggedAsARefusal(t *testing.T) {
 	bubble(t, "after Close, it is not logged as canceled work", func(t *testing.T, r *rig) {
+		assert.True(t, invitesRetry(t.Context(), t, r.closedClient().Do(t.Context(), "stock", noWork)))
 		assert.False(t, invitesRetry(t.Context(), t, r.closedClient().Do(r.lock("order"), "stock", noWork)))
 		assert.Empty(t, r.log.String())
 	})

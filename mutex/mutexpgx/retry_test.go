@@ -164,6 +164,12 @@ func TestRetriesOfABegin(t *testing.T) {
 			require.ErrorIs(t, r.doTx(nothing), io.EOF)
 			assert.EqualValues(t, 7+1, r.logins.Load())
 		},
+		"the connection stays out of the pool during the work": func(t *testing.T, r poolRig) {
+			require.NoError(t, r.doTx(func(context.Context, pgx.Tx) error {
+				assert.EqualValues(t, 1, r.pool.Stat().AcquiredConns())
+				return nil
+			}))
+		},
 		"the connection returns to the pool after a commit, an error and a panic": func(t *testing.T, r poolRig) {
 			require.NoError(t, r.doTx(nothing))
 			require.ErrorIs(t, r.doTx(func(context.Context, pgx.Tx) error { return io.EOF }), io.EOF)
