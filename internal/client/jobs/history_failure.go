@@ -66,15 +66,14 @@ func (h History) withLatestTick(failures []Run) (furthest Run) {
 }
 
 // tickSource returns the run whose tick a failure counts for, or the zero Run. That is the failure itself if it has a tick.
-// Otherwise it is the success for the latest tick before the failure. Other slots do not count, because each slot is pruned
-// on its own, and pruning must not change the result.
+// Otherwise it is the success for the latest tick in the failure's slot. Other slots do not count, because each slot is
+// pruned on its own, and pruning must not change the result.
 func (h History) tickSource(failure Run) (source Run) {
 	if !failure.Tick.IsZero() {
 		return failure
 	}
 	for _, r := range h {
-		precedes := r.Name == failure.Name && !r.Began.After(failure.Began)
-		if precedes && r.Outcome == Succeeded && r.Tick.After(source.Tick) {
+		if r.Name == failure.Name && r.Outcome == Succeeded && r.Tick.After(source.Tick) {
 			source = r
 		}
 	}

@@ -88,6 +88,8 @@ func TestFailureLastsUntilItsOwnTickOrALaterOneHasSucceeded(t *testing.T) {
 		"no tick, then the latest one": {one(scheduled(0, Succeeded), withoutTick, failedByHand, repeated(0, Succeeded)), ""},
 		"no tick, and none before":     {one(withoutTick, failedByHand, repeated(-1, Succeeded)), ""},
 		"no tick, amid a backfill":     {one(scheduled(0, Succeeded), repeated(-2, Succeeded), failedByHand, repeated(-1, Succeeded)), Failed},
+		"no tick, after two ticks":     {one(scheduled(-2, Succeeded), scheduled(0, Succeeded), failedByHand, repeated(-1, Succeeded)), Failed},
+		"no tick, after a failure":     {one(scheduled(0, Lost), failedByHand, repeated(-1, Succeeded)), Lost},
 		"no tick, then many":           {slices.Concat(one(scheduled(0, Succeeded), failedByHand), oldTicks), Failed},
 		"no tick, then the repair":     {slices.Concat(one(scheduled(0, Succeeded), failedByHand), oldTicks, one(withoutTick), oldTicks), ""},
 		"many crashes":                 {many(scheduled(0, Running)), Unfinished},
@@ -149,10 +151,19 @@ func TestPruningDoesNotEndAFailureWithoutATick(t *testing.T) {
 		require.Equal(t, want.Owner, failure.Owner, "after %d repetitions", i+1)
 	}
 
-	add(2, Succeeded, Repeated, today)
+	add(1, Succeeded, Repeated, today)
 	history, err := ReadSlots(t.Context(), st, "sync")
 	require.NoError(t, err)
 	_, failed := history.Failure()
+	assert.False(t, failed)
+
+	// Slot 1 would prune its failure without knowing about the later tick in slot 2, so that tick must not keep it open.
+	add(2, Succeeded, Regular, today.Add(time.Minute))
+	add(1, Failed, Manual, time.Time{})
+	add(1, Succeeded, Repeated, today)
+	history, err = ReadSlots(t.Context(), st, "sync")
+	require.NoError(t, err)
+	_, failed = history.Failure()
 	assert.False(t, failed)
 }
 
