@@ -123,4 +123,8 @@ func TestRepeatGuessesNothing(t *testing.T) {
 		_, err := tickToRepeat(t, c.schedule, c.text)
 		assert.ErrorContains(t, err, c.want, c.text)
 	}
+
+	_, err := tickToRepeat(t, dailyInBerlin, "0000-01-01")
+	assert.ErrorContains(t, err, "has no tick")
+	assert.NotContains(t, err.Error(), "nearest", "the schedule finds no tick that long ago")
 }
