@@ -20,6 +20,7 @@ var kinds = map[string][]mutex.Option{
 	"history":       {mutex.WithHistory(time.Hour)},
 	"tick":          {mutex.WithSchedule(hourly{})},
 	"reopened tick": {mutex.WithSchedule(hourly{}), mutex.WithReopenOnFailure()},
+	"retried tick":  {mutex.WithSchedule(hourly{}), mutex.WithReopenOnCrash()},
 }
 
 // failuresOf runs a test in fake time, and returns the reasons for which its kit would fail it.
