@@ -31,7 +31,13 @@ func adoptOrphans() error { return nil }
 
 func reapOrphans(int) {}
 
-func readProcesses() ([]process, error) {
+// listsChildren returns false: on darwin only the process table shows the children of a process.
+func listsChildren(int) bool { return false }
+
+func readChildren(int) []int { return nil }
+
+// readProcesses returns the whole process table.
+func readProcesses(int) ([]process, error) {
 	all, err := unix.SysctlKinfoProcSlice("kern.proc.all")
 	table := make([]process, len(all))
 	for i := range all {
