@@ -33,12 +33,17 @@
 //   - On macOS, the group consists of the process groups of the supervisor and the command, with their descendants.
 //   - On Windows, the group is a Job Object. The supervisor joins it first, so the command starts inside it.
 //
+// A listing of the processes can be slow, so no deadline waits for one, and a kill begins without one. On Linux, a
+// listing visits only the supervisor's descendants, so its cost does not depend on what else runs on the machine.
+//
 // # Limits
 //
 //   - Processes that this user may not signal, such as those under sudo, cannot be killed. [Group.Processes] marks
 //     them, and [Gone] is reported only after they have exited.
 //   - Work that a service such as Docker, systemd, at or WMI starts for the command is not part of the group.
 //   - On macOS, and where /proc belongs to another PID namespace, orphans in other process groups are not found.
+//   - On macOS, and on Linux without CONFIG_PROC_CHILDREN, a listing reads the whole process table. Until it has
+//     finished, a kill only stops the command, and the process group that the command may have created.
 //   - Nothing enforces the deadline while both the CLI and the supervisor are stopped.
 //   - If both are killed at the same time, Linux kills only the process groups of the supervisor and the command, and
 //     macOS kills nothing. Windows still kills every process.

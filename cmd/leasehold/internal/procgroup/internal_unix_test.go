@@ -106,3 +106,19 @@ func TestSignalSparesAProcessWithAReusedPID(t *testing.T) {
 	current.signal(unix.SIGTERM)
 	require.EqualError(t, cmd.Wait(), "signal: terminated")
 }
+
+func TestKillSparesAProcessGroupWithAReusedID(t *testing.T) {
+	for want, age := range map[string]int64{"signal: killed": 0, "signal: terminated": 1} {
+		cmd := exec.CommandContext(t.Context(), "sleep", "1000")
+		cmd.SysProcAttr = &unix.SysProcAttr{Setpgid: true}
+		require.NoError(t, cmd.Start())
+		current, ok := readProcess(cmd.Process.Pid)
+		require.True(t, ok)
+
+		listed := current
+		listed.started -= age
+		listed.killGroup()
+		current.signal(unix.SIGTERM)
+		require.EqualError(t, cmd.Wait(), want)
+	}
+}

@@ -105,7 +105,7 @@ func TestProcessOne(t *testing.T) {
 			}
 		})
 		tl.start()
-		tl.sh(behind(stubborn) + "; exit 7")
+		tl.sh("trap '' VTALRM; " + behind(stubborn) + "; exit 7") // Only SIGKILL can end it.
 		assert.Equal(t, 7, tl.event(procgroup.Exited).Code)
 		tl.do(order{Do: "end leftovers", Signal: unix.SIGKILL})
 		assert.Empty(t, tl.event(procgroup.Gone).Err)

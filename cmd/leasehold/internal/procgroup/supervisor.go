@@ -90,10 +90,10 @@ func supervise(args []string) error {
 	runtime.GOMAXPROCS(2)
 	go func() {
 		awaitDeadline(handles[feedPipe])
-		poll(func() bool {
-			t.kill()
-			return false
-		})
+
+		// A listing can hang, so the processes that need none get a goroutine of their own. It too ends with the process.
+		go repeat(t.haltKnown)
+		repeat(t.kill)
 	}()
 
 	orders := gob.NewDecoder(os.NewFile(handles[orderPipe], "orders"))
@@ -117,6 +117,14 @@ func supervise(args []string) error {
 	}
 	send(report{Event: Event{Kind: Gone}})
 	return nil
+}
+
+// repeat calls f forever, with exponential backoff.
+func repeat(f func()) {
+	poll(func() bool {
+		f()
+		return false
+	})
 }
 
 // poll calls done until it returns true, with exponential backoff.

@@ -48,6 +48,7 @@ type order struct {
 	In     time.Duration  `json:"in,omitempty"` // time to the deadline
 	Signal syscall.Signal `json:"signal,omitempty"`
 	Count  int            `json:"count,omitempty"`
+	Order  *order         `json:"order,omitempty"`
 }
 
 type report struct {
@@ -116,6 +117,10 @@ func (s *toolSide) obey(o order) (r report) {
 		s.group.Disown()
 	case "processes":
 		r.Left = s.group.Processes()
+	case "in background": // The test has made the order hang, so it ends with the process.
+		go s.obey(*o.Order)
+	case "mount":
+		err = unix.Mount(o.Argv[0], o.Argv[1], "", unix.MS_BIND, "")
 	case "close":
 		s.group.Close()
 	case "in front":

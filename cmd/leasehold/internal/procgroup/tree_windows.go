@@ -147,6 +147,9 @@ func (t *tree) endLeftovers(sig syscall.Signal) {
 // kill kills all processes, and the supervisor with them.
 func (t *tree) kill() { _ = windows.TerminateJobObject(t.job, killedCode) }
 
+// haltKnown does nothing, because kill needs no listing.
+func (*tree) haltKnown() {}
+
 func (t *tree) killSupervisor() { _ = t.child.Kill() }
 
 // killAbandoned kills the processes of a dead supervisor, and returns when they are dead.
