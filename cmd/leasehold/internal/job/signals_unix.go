@@ -37,6 +37,6 @@ func signalName(sig syscall.Signal) string { return unix.SignalName(sig) }
 
 // ask sends a signal that asks the group to exit. It also sends SIGCONT, because a stopped process could not react.
 func (c *command) ask(sig syscall.Signal) {
-	_ = c.group.Signal(sig) // This fails only if no process is left.
-	_ = c.group.Signal(unix.SIGCONT)
+	c.send(sig)
+	c.send(unix.SIGCONT)
 }
