@@ -8,6 +8,7 @@ import (
 
 	"github.com/aaravsoft/leasehold/guard"
 	"github.com/aaravsoft/leasehold/internal/client/jobs"
+	"github.com/aaravsoft/leasehold/internal/protocol/backoff"
 	"github.com/aaravsoft/leasehold/internal/protocol/limits"
 	"github.com/aaravsoft/leasehold/store"
 )
@@ -63,7 +64,7 @@ func (s *tickStart) notTaken(why error) error {
 }
 
 // expiresEarly reports whether the row of an unfinished run will leave the tick free, as it does with [WithReopenOnCrash].
-// Any other row of a tick lasts until that tick is over.
+// Without that option, the row lasts until the tick is over.
 func (s *tickStart) expiresEarly(row store.Lease) bool {
 	return !store.IsFinished(row.Owner) && !s.tick.Over(time.Now().Add(row.Left))
 }
@@ -72,6 +73,7 @@ func (s *tickStart) expiresEarly(row store.Lease) bool {
 // longer holds the job's name, so its row protects no work. A repetition that fails must not cancel the retry, so it then
 // keeps the tick only if it succeeds.
 func (s *tickStart) standInForRetry(ctx context.Context, row store.Lease) error {
+	backoff.Sleep(ctx, jobs.WriteDelay) // a run that has just succeeded finishes its row meanwhile, and that row then stays
 	s.retryIsDue = true
 	claim := store.Claim{Name: s.row, Owner: row.Owner, Record: true}
 	if _, err := s.client.probes.Release(ctx, s.timing.callTimeout(), []store.Claim{claim}, nil); err != nil {

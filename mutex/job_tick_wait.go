@@ -19,6 +19,7 @@ type tickWait struct {
 	outage      time.Duration // the time from began to the last attempt that found the store unavailable
 	inLineUntil time.Time     // zero until the start waits in line for the name
 	otherRun    string        // the owner ID of a holder of the name that is known to work on another tick
+	newHolder   string        // the owner ID of the last holder of the name that may have been about to take the tick
 }
 
 // verdict returns the error that ends the start, or nil if the start should try again. err is the error of its last attempt.
@@ -40,6 +41,7 @@ func (w *tickWait) verdict(err error, now time.Time) error {
 
 	// Look again, because only the tick's row can show whether the holder of the name does the work.
 	if jobs.MayTakeTick(held, w.takeLimit) && waited < max(w.storeWait(), w.takeLimit) {
+		w.watchNewHolder(held)
 		return nil
 	}
 	if taken := w.tick.TakenByHold(held, w.minHold, now); taken != nil && held.Lease.Owner != w.otherRun {
@@ -51,6 +53,16 @@ func (w *tickWait) verdict(err error, now time.Time) error {
 		return nil
 	}
 	return err
+}
+
+// watchNewHolder makes a start get in line if one new holder follows another, as in a backfill, which would otherwise keep
+// it out. A start with a minimum hold must not do that, because it could wait out the hold that has taken its tick.
+func (w *tickWait) watchNewHolder(held *HeldError) {
+	changed := w.newHolder != "" && w.newHolder != held.Lease.Owner
+	w.newHolder = held.Lease.Owner
+	if changed && w.minHold == 0 {
+		w.inLineUntil = w.endOfWait(held)
+	}
 }
 
 // storeWait returns how long the start waits for a store that is unavailable.

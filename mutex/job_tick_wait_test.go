@@ -64,6 +64,19 @@ func TestTickWaitDecides(t *testing.T) {
 		assert.Equal(t, c.inLineUntil, w.inLineUntil, name)
 	}
 
+	for minHold, want := range map[time.Duration]time.Time{0: began.Add(time.Hour), time.Minute: {}} {
+		w := tickWait{tick: tick, began: began, wait: time.Hour, minHold: minHold, takeLimit: takeLimit}
+		for range 2 {
+			assert.NoError(t, w.verdict(young, began))
+			assert.Zero(t, w.inLineUntil, "the same holder may still take the tick")
+		}
+
+		next := heldFor(0)
+		next.Lease.Owner = "web2/bbbbbbbbbbbbbbbb"
+		assert.NoError(t, w.verdict(next, began))
+		assert.Equal(t, want, w.inLineUntil, "a second new holder, with a minimum hold of %v", minHold)
+	}
+
 	w := tickWait{tick: tick, began: began, wait: time.Hour, minHold: 30 * time.Minute, takeLimit: takeLimit}
 	var taken *jobs.TickTakenError
 	assert.ErrorAs(t, w.verdict(old, began.Add(takeLimit)), &taken, "a minimum hold has taken the tick")

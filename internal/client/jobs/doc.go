@@ -26,7 +26,7 @@
 //
 // # When a tick is done
 //
-// Several functions look in the history for the run of a tick. They differ on purpose, because each has to err on another side:
+// Several functions look in the history for the run of a tick. They differ on purpose, because each has to err on a different side:
 //
 //	function              decides whether           counts                                   because
 //	Tick.CoveredBy        a monitor stays quiet     a success for the tick, or a later one   newer work makes up for older work

@@ -54,7 +54,7 @@ func TestReopenOnCrash(t *testing.T) {
 			r.sleepUntil(58 * time.Minute)
 			assert.False(t, startHourly(t, c))
 
-			assert.Equal(t, []string{"succeeded 0s", "unfinished 0s"}, told(history(t, c, "job")))
+			assert.Equal(t, map[Outcome]int{Succeeded: 1, Unfinished: 1}, outcomesOf(t, c, r.start))
 			synctest.Wait()
 			assert.Equal(t, option != nil, bytes.Contains(log.Bytes(), []byte("retrying a run that has probably crashed")))
 		})
@@ -165,6 +165,17 @@ func TestTickAndOutcomeAgree(t *testing.T) {
 		assert.False(t, startHourly(t, c, WithReopenOnCrash()))
 	})
 
+	bubble(t, "a success counts if the next start comes between its release and its record", func(t *testing.T) {
+		r := newRig(t)
+		g := mustLock(t, r.client(Config{}), "job", WithSchedule(everyHour), WithReopenOnCrash())
+		synctest.Wait()
+		r.deleteRow(r.tickRow())
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Before: func() { time.Sleep(100 * time.Millisecond) }})
+		go func() { assert.NoError(t, g.Unlock()) }()
+		synctest.Wait()
+		assert.False(t, startHourly(t, r.healthy(Config{}), WithReopenOnCrash()))
+	})
+
 	bubble(t, "a success counts after a backfill and a failed repetition, but not for the next tick", func(t *testing.T) {
 		r := newRig(t)
 		c := r.client(Config{})
@@ -214,13 +225,23 @@ func TestStartThatCannotReadTheHistory(t *testing.T) {
 		assert.GreaterOrEqual(t, r.at(), time.Minute)
 	})
 
+	bubble(t, "it does not outlast the minimum hold that has taken its tick", func(t *testing.T) {
+		r := newRig(t)
+		_, err := r.healthy(Config{}).Once(t.Context(), "job", time.Minute, works(0, nil))
+		require.NoError(t, err)
+		r.sleepUntil(45 * time.Second)
+
+		c := unreadable(r, 20*time.Second, downError(errDown))
+		ran, err := c.OncePerTick(t.Context(), "job", everyHour, works(0, nil), WithMinHold(time.Minute))
+		assert.False(t, ran)
+		assert.ErrorIs(t, err, ErrUnavailable)
+	})
+
 	for name, test := range map[string]struct {
-		lasts     time.Duration
 		err, want error
 	}{
-		"for a moment":     {time.Second, downError(errDown), ErrHeld},
-		"during an outage": {time.Hour, downError(errDown), ErrUnavailable},
-		"at all":           {time.Hour, denied, ErrMisconfigured},
+		"during an outage": {downError(errDown), ErrUnavailable},
+		"at all":           {denied, ErrMisconfigured},
 	} {
 		bubble(t, "it reports its skip during a repetition, if it cannot read "+name, func(t *testing.T) {
 			r := newRig(t)
@@ -229,7 +250,7 @@ func TestStartThatCannotReadTheHistory(t *testing.T) {
 			defer g.Unlock()
 			r.sleepUntil(time.Hour)
 
-			c := unreadable(r, test.lasts, test.err)
+			c := unreadable(r, time.Hour, test.err)
 			ran, err := c.OncePerTick(t.Context(), "job", everyHour, works(0, nil), WithMinHold(30*time.Second))
 			assert.False(t, ran)
 			assert.ErrorIs(t, err, test.want)
@@ -252,6 +273,31 @@ func TestRepetitionOfACrashedRun(t *testing.T) {
 			})
 		}
 	}
+
+	bubble(t, "it leaves the tick to a run that is just finishing it", func(t *testing.T) {
+		r := newRig(t)
+		g := mustLock(t, r.client(Config{}), "job", WithSchedule(everyHour), WithReopenOnCrash())
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Release, Name: r.tickRow(), Before: func() { time.Sleep(100 * time.Millisecond) }})
+		go func() { assert.NoError(t, g.Unlock()) }()
+		synctest.Wait()
+
+		c := r.healthy(Config{})
+		repeatHourly(t, c, r.start, errExport)
+		r.sleepUntil(58 * time.Minute)
+		assert.False(t, startHourly(t, c))
+	})
+
+	bubble(t, "it does not run before it has replaced the row of that run", func(t *testing.T) {
+		r := newRig(t)
+		r.crashHourly(WithReopenOnCrash(), WithTTL(10*time.Minute))
+		r.deleteRow("job")
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Release, Name: r.tickRow(), Times: 1, Fail: downError(errDown)})
+
+		c := r.client(Config{})
+		repeatHourly(t, c, r.start, nil)
+		r.sleepUntil(58 * time.Minute)
+		assert.False(t, startHourly(t, c))
+	})
 
 	bubble(t, "it does not reopen the tick of a run that lacked the option", func(t *testing.T) {
 		r := newRig(t)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"sync"
 	"testing"
 	"time"
 
@@ -110,6 +111,25 @@ func TestRepeat(t *testing.T) {
 		reportedSkip(t, other, "a repetition is still working", WithMinHold(time.Minute))
 		time.AfterFunc(time.Minute, func() { assert.NoError(t, g.Unlock()) })
 		assert.True(t, startHourly(t, other, WithMinHold(time.Minute), WithWait(2*time.Minute)))
+	})
+
+	bubble(t, "a backfill of short runs takes turns with a start that waits", func(t *testing.T) {
+		r := newRig(t)
+		slow := func() *Client { return r.on(&unluckyStore{Store: r.mem}, Config{}) }
+		operator := slow()
+		var backfill sync.WaitGroup
+		defer backfill.Wait()
+		backfill.Go(func() {
+			for day := range 20 {
+				_, err := operator.OncePerTick(t.Context(), "job", everyHour, works(8*time.Second, nil),
+					WithRepeat(r.start.AddDate(0, 0, -1-day)), WithWait(time.Minute))
+				assert.NoError(t, err)
+			}
+		})
+
+		time.Sleep(time.Second)
+		assert.True(t, startHourly(t, slow(), WithWait(time.Minute)))
+		assert.Less(t, r.at(), 30*time.Second)
 	})
 
 	bubble(t, "it fails during a pause, and waits for a holder only on request", func(t *testing.T) {
