@@ -39,6 +39,11 @@ func TestRepeatReadsEverySpellingOfAnInstant(t *testing.T) {
 		"2026-11-17 07:45:00 +0545 +0545",
 		"2026-11-17 12:00:00 +1000 ChST",
 		"2026-11-16 21:00:00 -05",
+		"20261117T020000Z",
+		"Tue 2026-11-17 02:00:00 UTC",
+		"Tue, 17 Nov 2026 02:00:00 GMT",
+		"Tue, 17 Nov 2026 03:00:00 +0100",
+		"Tue Nov 17 02:00:00 UTC 2026",
 		" \t2026-11-17  3:00 +01:00\r\n",
 	}
 	for _, separator := range []string{"T", "t", " "} {

@@ -44,7 +44,7 @@ func (c *command) recordByHand(end error, took time.Duration) {
 		c.Notices.Tell("the history of %s may lack this run: %s", display.Quote(c.Name), c.Explain(err))
 	case isJob:
 		c.Notices.Tell("recorded as a run of the job %s; for other work under its lock, add --history 0; "+
-			"this run takes no tick, so to make up for one, use the job's --schedule with --repeat", display.Quote(c.Name))
+			"if the job has a schedule, prefer --repeat, because this run takes no tick", display.Quote(c.Name))
 	}
 	if isJob {
 		c.tellIfTickIsIgnored()
