@@ -22,7 +22,8 @@ const (
 	// Exited means that the command has exited. Other processes of the group may still be running. It is sent once.
 	Exited Kind = iota + 1
 
-	// Stopped means that the command was stopped by SIGTTIN, SIGTTOU, SIGTSTP or SIGSTOP.
+	// Stopped means that the command was stopped by SIGTTIN, SIGTTOU, SIGTSTP or SIGSTOP. A kill can cause this
+	// event too, because it begins with SIGSTOP.
 	Stopped
 
 	// Gone means that no process of the group is left. It is always the last event.

@@ -201,6 +201,9 @@ func (tl *tool) rest() string {
 func (tl *tool) event(kind procgroup.Kind) report {
 	tl.t.Helper()
 	r := tl.next(tl.events, "event")
+	if kind == procgroup.Exited && r.Event == procgroup.Stopped && r.Signal == unix.SIGSTOP { // the first step of a kill
+		r = tl.next(tl.events, "event")
+	}
 	require.Equal(tl.t, kind, r.Event, "%+v", r)
 	return r
 }

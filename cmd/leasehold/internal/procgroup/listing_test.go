@@ -71,11 +71,11 @@ func TestListingReadsNoUnrelatedProcess(t *testing.T) {
 }
 
 func TestKillNeedsNoListing(t *testing.T) {
-	// Each shell would print something if it could catch the signal, or if it outlived its child.
+	// Each shell would print something if it could catch the signal, if it outlived its child, or if its input ended.
 	const script = `trap 'echo trap' EXIT
-		(
+		sleep 100 | (
 			trap 'echo trap' EXIT
-			timeout 100 setsid -w bash -c 'trap "echo trap" EXIT; echo ready; sleep 100; echo next'
+			timeout 100 setsid -w bash -c 'trap "echo trap" EXIT; echo ready; cat; echo next'
 			echo next
 		)
 		echo next`
