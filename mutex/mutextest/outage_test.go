@@ -124,6 +124,32 @@ func TestLostLocksMayBeUnlockedAfterTheTest(t *testing.T) {
 	}))
 }
 
+func TestShutdownDuringAnOutage(t *testing.T) {
+	require.Empty(t, failuresOf(t, mutex.Config{}, func(t *testing.T, kit *mutextest.Kit) {
+		g, err := kit.Client.Lock(t.Context(), "report")
+		require.NoError(t, err)
+		kit.Outage()
+		require.ErrorIs(t, g.Unlock(), mutex.ErrUnavailable)
+		require.Error(t, kit.Client.Close(t.Context()))
+	}))
+}
+
+// The outage ends with the test, and too late for another renewal, so the lock is lost while the kit closes its client.
+func TestLockThatIsLostJustAfterAnOutage(t *testing.T) {
+	for _, unlocks := range []bool{true, false} {
+		failures := failuresOf(t, mutex.Config{}, func(t *testing.T, kit *mutextest.Kit) {
+			g, err := kit.Client.Lock(t.Context(), "report")
+			require.NoError(t, err)
+			kit.Outage()
+			time.Sleep(g.Remaining() - time.Nanosecond)
+			if unlocks {
+				time.AfterFunc(time.Second, func() { _ = g.Unlock() })
+			}
+		})
+		require.Equal(t, unlocks, len(failures) == 0, failures)
+	}
+}
+
 func TestSomeLostLocksNeedNoUnlock(t *testing.T) {
 	require.Empty(t, failuresOf(t, mutex.Config{}, func(t *testing.T, kit *mutextest.Kit) {
 		_, err := kit.Client.Lock(t.Context(), "taken away")

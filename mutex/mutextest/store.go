@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/aaravsoft/leasehold/internal/client/link"
+	"github.com/aaravsoft/leasehold/mutex"
 	"github.com/aaravsoft/leasehold/store"
 	"github.com/aaravsoft/leasehold/store/memory"
 )
@@ -47,11 +48,13 @@ func (f *faulty) ReportLosses(lose func(owner string), slotsOf func(semaphore st
 	return f.observeLoss
 }
 
-func (f *faulty) observeLoss(name string, unlocked func() bool) {
+// observeLoss notes a lock that an outage has ended. An unconfirmed lock can also be lost just after that outage.
+func (f *faulty) observeLoss(err error, unlocked func() bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.outages.Load() > 0 {
-		f.losses = append(f.losses, loss{name: name, unlocked: unlocked})
+	lost, _ := errors.AsType[*mutex.LostError](err)
+	if f.outages.Load() > 0 || lost.Reason == mutex.Unconfirmed {
+		f.losses = append(f.losses, loss{name: lost.Name, unlocked: unlocked})
 	}
 }
 
