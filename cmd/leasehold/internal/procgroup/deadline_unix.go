@@ -14,6 +14,9 @@ import (
 // feedLimit is the timeout for writing a deadline to the pipe.
 const feedLimit = 100 * time.Millisecond
 
+// exitLimit is how long the supervisor waits for a CLI to finish exiting.
+const exitLimit = 50 * time.Millisecond
+
 // writeDeadline writes the whole record or nothing. It can time out only if the pipe is full, which takes thousands of
 // writes while the supervisor is stopped.
 func writeDeadline(feed *os.File, record []byte) error {
@@ -33,6 +36,7 @@ func awaitDeadline(pipe uintptr) {
 	}
 
 	raisePriority()
+	cli := unix.Getppid()
 	timer := newBootTimer()
 	deadline := never
 	for open := true; open; {
@@ -45,6 +49,13 @@ func awaitDeadline(pipe uintptr) {
 		if BootClock() >= deadline {
 			return
 		}
+	}
+
+	// The feed of a dying CLI closes just before its exit orphans this process group. If a member were stopped by then,
+	// the kernel would send SIGHUP and SIGCONT to all of them. A CLI that has called Kill is killing the group itself.
+	limit := min(deadline, BootClock()+exitLimit)
+	for unix.Getppid() == cli && BootClock()+time.Millisecond < limit {
+		time.Sleep(time.Millisecond)
 	}
 }
 
