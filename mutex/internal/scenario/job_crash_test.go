@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -231,10 +233,31 @@ func TestStartThatCannotReadTheHistory(t *testing.T) {
 		require.NoError(t, err)
 		r.sleepUntil(45 * time.Second)
 
-		c := unreadable(r, 20*time.Second, downError(errDown))
-		ran, err := c.OncePerTick(t.Context(), "job", everyHour, works(0, nil), WithMinHold(time.Minute))
-		assert.False(t, ran)
-		assert.ErrorIs(t, err, ErrUnavailable)
+		assert.False(t, startHourly(t, unreadable(r, 20*time.Second, downError(errDown)), WithMinHold(time.Minute)))
+	})
+
+	bubble(t, "its deadline holds while the reads of other starts hang", func(t *testing.T) {
+		r := newRig(t)
+		var reads atomic.Int32
+		c := r.on(failingList{r.mem, func(string) error {
+			reads.Add(1)
+			time.Sleep(5 * time.Second)
+			return nil
+		}}, Config{})
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		var starts sync.WaitGroup
+		for i := range 100 {
+			starts.Go(func() {
+				_, err := c.OncePerTick(ctx, nth(i), everyHour, works(0, nil), WithReopenOnCrash())
+				assert.ErrorIs(t, err, context.DeadlineExceeded)
+			})
+		}
+		starts.Wait()
+		assert.Less(t, r.at(), 2*time.Second)
+		assert.EqualValues(t, 4, reads.Load())
+		time.Sleep(time.Minute) // the reads return
 	})
 
 	for name, test := range map[string]struct {
