@@ -118,6 +118,7 @@ func TestRepeatGuessesNothing(t *testing.T) {
 		{dailyInBerlin, "2026-11-17T03:00:00.5+01:00", "is not a tick of the schedule"},
 		{dailyInBerlin, "2026-11-17 02:00 UTC+1", unreadable}, // POSIX reads that sign the other way round.
 		{dailyInBerlin, "2026-11-17 02:00 GMT +01", unreadable},
+		{dailyInBerlin, "Mon 2026-11-17 02:00:00 UTC", unreadable}, // That date is a Tuesday.
 		{dailyInBerlin, "2026-11-17 03:00 +0100 PM", unreadable},
 		{dailyInBerlin, "2026-11-17 +01", unreadable},
 		{dailyInBerlin, "2026-02-30", unreadable},
