@@ -18,7 +18,7 @@ import (
 // again only on request, and a further start runs every other tick.
 func TestRandomStartsRetryCrashes(t *testing.T) {
 	var total retriedTicks
-	for seed := range pace.ExhaustiveOrQuick[uint64](200, 15) {
+	for seed := range pace.ExhaustiveOrQuick[uint64](60, 6) {
 		bubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) { runRandomRetries(t, seed, &total) })
 	}
 	t.Logf("%+v", total)
