@@ -81,6 +81,10 @@ type result struct {
 	TargetID, SessionID string
 	Data                []byte
 	Result              struct{ Value any }
+	Metrics             []struct {
+		Name  string
+		Value float64
+	}
 }
 
 func (b *browser) try(method string, p params) (result, error) {
