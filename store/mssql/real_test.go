@@ -91,6 +91,10 @@ func TestRealServer(t *testing.T) {
 		require.ErrorIs(t, dialect.Of(s).FenceAll(t.Context(), tx, grants), dialect.ErrNotAll)
 	})
 
+	t.Run("a batch of renewals meets a fence", r.testRenewalsMeetAFence)
+
+	t.Run("a frozen fence is reported", r.testFrozenFence)
+
 	t.Run("ways to connect", func(t *testing.T) {
 		for _, w := range waysToConnect(nil) {
 			t.Run(w.name, func(t *testing.T) {
