@@ -48,13 +48,18 @@ func TestRefreshNeedsFewLayoutsInChromium(t *testing.T) {
 	b.open(server.URL + "/admin/locks")
 	b.await(`$("#pause").click(), true`)
 	b.await(`$("[data-name='shop/job199'] summary").focus(), true`)
-	b.await(`getSelection().selectAllChildren($("[data-name='shop/lock199'] .name")), getSelection() == "shop/lock199"`)
 
-	// A frozen page refreshes once for a new search.
+	// A frozen page refreshes once for each new search.
+	search := func(prefix, firstRows string) {
+		b.await(`$("input").value = "` + prefix + `", $("form").requestSubmit(), true`)
+		b.await(`$$("tbody tr:first-child").map(row => row.dataset.name) == "` + firstRows + `"`)
+	}
+
+	// Nothing may be selected yet, because Chromium needs a layout only to read an empty selection.
+	b.await(`getSelection().removeAllRanges(), true`)
 	show(after)
 	first := b.layouts()
-	b.await(`$("input").value = "shop/", $("form").requestSubmit(), true`)
-	b.await(`$$("tbody tr:first-child").map(row => row.dataset.name) == "shop/lock199,shop/job199"`)
+	search("shop/", "shop/lock199,shop/job199")
 	layouts := b.layouts() - first
 
 	t.Log(layouts, "layouts")
@@ -62,7 +67,10 @@ func TestRefreshNeedsFewLayoutsInChromium(t *testing.T) {
 	assert.LessOrEqual(t, layouts, 10)
 	assert.EqualValues(t, 2*rows, b.number(`$$("tbody tr").filter(row => row.textContent.includes("web2")).length`))
 
-	t.Log("the selection and the focus have moved with their rows")
-	b.await(`getSelection() == "shop/lock199"`)
+	t.Log("the focus and a selection stay in a row that moves up")
 	b.await(`document.activeElement == $("[data-name='shop/job199'] summary")`)
+	b.await(`getSelection().selectAllChildren($("[data-name='shop/lock190'] .name")), true`)
+	show(before)
+	search("shop/lock19", "shop/lock190")
+	b.await(`getSelection() == "shop/lock190"`)
 }
