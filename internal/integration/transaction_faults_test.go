@@ -45,6 +45,8 @@ type service struct {
 	dsn     string
 	locks   *mutex.Client
 	db      *sql.DB
+
+	simulator *mssqlsim.Server // nil unless the driver is that of SQL Server
 }
 
 func startService(t *testing.T, driver string) *service {
@@ -59,9 +61,9 @@ func startService(t *testing.T, driver string) *service {
 		s.address = server.Address()
 		s.dsn = mysqltest.DSN(s.address, server.Database(t))
 	case "sqlserver":
-		server := simtest.Run(t, mssqlsim.Options{})
-		s.address = server.Wire.Addr().String()
-		s.dsn = server.DSN()
+		s.simulator = simtest.Run(t, mssqlsim.Options{})
+		s.address = s.simulator.Wire.Addr().String()
+		s.dsn = s.simulator.DSN()
 	}
 
 	if driver == "sqlite" {

@@ -18,8 +18,7 @@ type database interface {
 	BeginTx(context.Context, pgx.TxOptions) (pgx.Tx, error)
 }
 
-// transaction implements link.Tx. It needs no code to discard connections, because pgx itself closes a connection if
-// a commit or rollback leaves its transaction open.
+// transaction implements link.Tx. pgx itself closes a connection if a commit or rollback leaves its transaction open.
 type transaction struct {
 	dialect dialect.Rules
 	db      database
@@ -99,11 +98,21 @@ func (t *transaction) Commit(ctx context.Context) error {
 	return t.tx.Commit(ctx)
 }
 
-func (t *transaction) End(ctx context.Context) {
+func (t *transaction) End(ctx context.Context, failure error) {
 	if !t.over {
+		if t.isPooled() && t.dialect.IsReadOnly(failure) {
+			_ = t.tx.Conn().Close(ctx) // before the rollback, which can return the connection to its pool
+		}
 		_ = t.tx.Rollback(ctx)
 	}
 	if t.conn != nil {
 		t.conn.Release()
 	}
+}
+
+// isPooled reports whether the connection comes from a pool, which replaces it if it is closed. Any other connection
+// belongs to the caller.
+func (t *transaction) isPooled() bool {
+	_, fromWrappedPool := t.tx.(*pgxpool.Tx)
+	return t.conn != nil || fromWrappedPool
 }

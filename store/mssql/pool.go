@@ -48,6 +48,8 @@ func borrow(db *sql.DB, t table, cfg sqlpool.Config) *pool {
 // primary that refuses read intent.
 var wrongRole = numbers{954, 976, 978, 979, 982, 983, 3906}
 
+func hasWrongRole(err error) bool { return errorNumbers(err).has(wrongRole) }
+
 // engine returns the functions through which package sqlpool handles the errors and sessions of SQL Server.
 func (p *pool) engine() sqlpool.Engine {
 	return sqlpool.Engine{
@@ -66,7 +68,7 @@ func (p *pool) engine() sqlpool.Engine {
 		Shorten:       p.shorten,
 		WaitsForToken: p.own.waitsForToken,
 		Abort:         abort,
-		Stale:         func(err error) bool { return errorNumbers(err).has(wrongRole) },
+		Stale:         hasWrongRole,
 		Failed:        p.noteFailure,
 	}
 }

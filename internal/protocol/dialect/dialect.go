@@ -29,6 +29,9 @@ type Rules struct {
 	// full server. It may be nil.
 	Outage func(error) bool
 
+	// ReadOnly reports whether an error of the store's driver means that the server takes no writes. It may be nil.
+	ReadOnly func(error) bool
+
 	// Admit is the first step on the connection of a transaction, unless it is nil. It may delay or refuse the transaction,
 	// and leaves the session unchanged.
 	Admit func(ctx context.Context, conn *sql.Conn) error
@@ -98,6 +101,17 @@ func (d Rules) Refused(commit error) bool {
 		return d.Refusal(commit)
 	}
 	return hasSQLState(commit, postgresRefusals...) || refusedByOtherDriver(commit)
+}
+
+// IsReadOnly reports whether the server has refused a write because it is read-only, as a former primary is.
+func (d Rules) IsReadOnly(err error) bool {
+	if err == nil {
+		return false
+	}
+	if d.ReadOnly != nil {
+		return d.ReadOnly(err)
+	}
+	return hasSQLState(err, "25006") // read_only_sql_transaction
 }
 
 // CheckIsolation returns an error if transactions at this level cannot be fenced.
