@@ -80,7 +80,12 @@ func (g *Guard) withContextError(err error) error {
 	if g.deadlinePassed() {
 		return withDeadline(err)
 	}
-	return withCancellation(err)
+
+	err = withCancellation(err)
+	if errors.Is(g.Err(), ErrClosed) && !errors.Is(err, ErrClosed) {
+		return fmt.Errorf("%w: %w", ErrClosed, err)
+	}
+	return err
 }
 
 // withCancellation makes err match context.Canceled.

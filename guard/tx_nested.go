@@ -16,7 +16,9 @@ var errNestedTx = link.Nested("DoTx: it would commit by itself, so the rollback 
 	"take all names with LockAll before the outer DoTx, and pass its tx to the inner function; " +
 	"except on SQLite, there are two more ways: call Lock with the context that the outer function has received, " +
 	"write through its tx, and unlock after the outer DoTx, which calls Fence for that lock; " +
-	"or commit separately on purpose with mutex.WithoutCancel(), and mutex.WithMaxHold in place of the deadline")
+	"or commit separately on purpose with mutex.WithoutCancel(), and mutex.WithMaxHold in place of the deadline; " +
+	"if the calls are workers that run side by side under one guard, every worker must join: " +
+	"replace each guard.DoTx with the client's DoTx, and pass the guard's context, its name and mutex.WithJoin()")
 
 // CheckNotInTx implements [link.Guard].
 func (linked) CheckNotInTx(ctx context.Context, pool any) error { return checkNotInTx(ctx, pool) }

@@ -273,3 +273,48 @@ func TestFenceOfALostGuard(t *testing.T) {
 		assert.Equal(t, errors.Is(result, store.ErrLost), errors.As(err, new(*LostError)), "only a loss says why the lock was lost")
 	}
 }
+
+func TestDoTxSaysThatCloseHasCanceledIt(t *testing.T) {
+	own := errors.New("the invoice is missing")
+	for name, test := range map[string]struct {
+		closeAt string
+		result  error // of that step
+	}{
+		"before the call":            {"", nil},
+		"during the begin":           {"begin", driver.ErrBadConn},
+		"during a statement":         {"work", context.Canceled},
+		"before a further statement": {"work", sql.ErrTxDone},
+		"unnoticed by the work":      {"work", nil},
+		"reported by the work":       {"work", fmt.Errorf("%w: %w", context.Canceled, ErrClosed)},
+		"during the fence":           {"fence", context.Canceled},
+		"beside the work's failure":  {"work", own},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			var control *Control
+			run := func(step string) error {
+				if step != test.closeAt {
+					return nil
+				}
+				control.Close()
+				synctest.Wait()
+				return test.result
+			}
+			db := emptydb.Open(t)
+			db.OnBegin = func() error { return run("begin") }
+			grant := Grant{Name: "job", Sent: Now(), TTL: time.Hour, Fence: func(context.Context, any) error { return run("fence") }}
+			g, control := New(t.Context(), grant)
+
+			_ = run("")
+			err := g.DoTx(db.DB, func(context.Context, *sql.Tx) error { return run("work") })
+
+			assert.Zero(t, db.Commits.Load())
+			assert.False(t, progress.SafeToRetry(err))
+			if errors.Is(test.result, own) {
+				assert.Same(t, own, err)
+				return
+			}
+			require.ErrorIs(t, err, ErrClosed)
+			assert.Equal(t, 1, strings.Count(err.Error(), ErrClosed.Error()), err)
+		})
+	}
+}

@@ -57,6 +57,27 @@ func TestDoTxInsideAnotherIsRefusedBeforeItLocks(t *testing.T) {
 	}
 }
 
+func TestWorkersThatShareAGuardAreToldToJoin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newTxRig(t)
+		g := mustLock(t, x.c, "order")
+		slowChange := func(context.Context, *sql.Tx) error {
+			time.Sleep(time.Second)
+			return nil
+		}
+
+		var first sync.WaitGroup
+		defer first.Wait()
+		first.Go(func() { assert.NoError(t, g.DoTx(x.db.DB, slowChange)) })
+		synctest.Wait()
+
+		err := g.DoTx(x.db.DB, noChange)
+		require.ErrorIs(t, err, ErrNested)
+		require.ErrorContains(t, err, "every worker must join")
+		require.ErrorContains(t, err, "WithJoin")
+	})
+}
+
 func TestDoTxOfAGuardIsRefusedInsideAnother(t *testing.T) {
 	bubble(t, "an inner lock", func(t *testing.T) {
 		x := newTxRig(t)
