@@ -11,8 +11,7 @@ import (
 // lock was acquired. The lock stays held, because the work may still be running: a service may lock once at startup,
 // and never use its guard again.
 type dropWatch struct {
-	stack   [6]uintptr // the stack of the Lock call, deep enough to reach the application's frame
-	dropped atomic.Bool
+	stack [6]uintptr // the stack of the Lock call, deep enough to reach the application's frame
 }
 
 // newDropWatch records the stack above its caller, or returns nil if the client has no logger. Each frame costs time, so
@@ -26,20 +25,25 @@ func (c *Client) newDropWatch() *dropWatch {
 	return d
 }
 
-// watch arranges for d.dropped to be set when g has been garbage collected.
-func (d *dropWatch) watch(g *Guard) {
+// watchCollection returns a flag that is set when g has been garbage collected. Each guard needs its own flag, because a
+// call that starts over creates several guards, and the earlier ones are collected while the last one is in use.
+func watchCollection(g *Guard) *atomic.Bool {
+	collected := new(atomic.Bool)
+
 	// The cleanup only sets a flag, because it runs on a goroutine of the runtime, outside any synctest bubble.
-	runtime.AddCleanup(g, func(d *dropWatch) { d.dropped.Store(true) }, d)
+	runtime.AddCleanup(g, func(flag *atomic.Bool) { flag.Store(true) }, collected)
+	return collected
 }
 
-// reportIfDropped logs once that the lock's guard has been garbage collected.
+// reportIfDropped logs once that the lock's guard has been garbage collected without an Unlock.
 func (h *heldLock) reportIfDropped() {
 	if h.dropWatch == nil {
 		return
 	}
 
-	dropped := h.dropWatch.dropped.Swap(false)
-	if dropped {
+	// Read the state last, because nobody can unlock a guard that has been collected.
+	collected := h.collected.Swap(false)
+	if collected && !h.control.State().Unlocked {
 		h.emit(evDropped, Event{Err: h.dropWatch.origin()})
 	}
 }
