@@ -98,7 +98,7 @@ func TestHistoryInChromium(t *testing.T) {
 
 	t.Log("one click selects a tick, and it stays selected while a run is added and its row moves down")
 	const selected = `getSelection().toString() == "2027-01-01T00:00:00+01:00"`
-	b.click("[data-name=z] li:last-child .tick")
+	b.click("[data-name=z] li:first-child .tick")
 	b.await(selected)
 	show(scene{leases: append(failing, record(t, "z", 4, 0, ""))})
 	b.await(`$("#jobs tbody tr:last-child").dataset.name == "z" && $$("[data-name=z] li").length == 4 && ` + selected + ` && ` + readable)

@@ -65,7 +65,7 @@ func TestRefreshNeedsFewLayoutsInChromium(t *testing.T) {
 	t.Log(layouts, "layouts")
 	assert.Positive(t, layouts)
 	assert.LessOrEqual(t, layouts, 10)
-	assert.EqualValues(t, 2*rows, b.number(`$$("tbody tr").filter(row => row.textContent.includes("web2")).length`))
+	assert.Equal(t, 2*rows, int(b.number(`$$("tbody tr").filter(row => row.textContent.includes("web2")).length`)))
 
 	t.Log("the focus and a selection stay in a row that moves up")
 	b.await(`document.activeElement == $("[data-name='shop/job199'] summary")`)

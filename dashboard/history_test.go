@@ -55,8 +55,8 @@ func TestTickIsShownWithItsYearAndZone(t *testing.T) {
 		_, err := locks.OncePerTick(t.Context(), "report", monthlyInBerlin{}, succeed)
 		require.NoError(t, err)
 		assert.Contains(t, textOf(st), "0s ago Dec 31, 23:00:05 UTC tick 2001-01-01T00:00:00+01:00 0s ago "+
-			"succeeded by web1 began Dec 31, 2000, 23:00:05 UTC tick 2001-01-01T00:00:00+01:00 "+
-			"succeeded by web1 began Jan 1, 2000, 00:00:00 UTC succeeded failed")
+			"succeeded by web1 began Jan 1, 2000, 00:00:00 UTC "+
+			"succeeded by web1 began Dec 31, 2000, 23:00:05 UTC tick 2001-01-01T00:00:00+01:00 succeeded failed")
 	})
 }
 
