@@ -95,9 +95,11 @@ type fakeProcess struct {
 	code   int
 	deaf   bool // only SIGKILL ends it
 	hidden bool // the process table does not show it
+	trap   bool // it starts at the first SIGTERM, which it does not receive
 
 	ended bool
 	by    syscall.Signal
+	terms int // how many SIGTERMs it has received
 }
 
 // fakeGroup has no supervisor, so the job alone must end its processes in time.
@@ -124,7 +126,7 @@ func (g *fakeGroup) Processes() (living []procgroup.Process) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, p := range g.processes {
-		if !p.ended && !p.hidden {
+		if !p.ended && !p.hidden && !p.trap {
 			living = append(living, p.Process)
 		}
 	}
@@ -147,10 +149,25 @@ func (g *fakeGroup) EndLeftovers(sig syscall.Signal) {
 }
 
 func (g *fakeGroup) deliver(p *fakeProcess, sig syscall.Signal) {
+	if sig == syscall.SIGTERM && !g.receivesTerm(p) {
+		return
+	}
 	obeys := !p.deaf && (sig == syscall.SIGTERM || sig == syscall.SIGINT && !p.Daemon)
 	if !p.Foreign && (obeys || sig == syscall.SIGKILL) {
 		g.end(p, sig)
 	}
+}
+
+// receivesTerm counts a SIGTERM for p, unless p does not exist yet.
+func (g *fakeGroup) receivesTerm(p *fakeProcess) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if p.trap {
+		p.trap = false
+		return false
+	}
+	p.terms++
+	return true
 }
 
 func (g *fakeGroup) end(p *fakeProcess, sig syscall.Signal) {

@@ -1,0 +1,116 @@
+//go:build linux || darwin || windows
+
+package job
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// stops are the requests to stop that lead to SIGTERM. Each takes effect between 9 and 19 s after the start.
+var stops = map[string]func(*rig){
+	"SIGTERM":    func(r *rig) { r.signalAfter(15*time.Second, syscall.SIGTERM) },
+	"--max-hold": func(r *rig) { r.MaxHold = 16 * time.Second },
+	"a break":    losses["a break"],
+	"an outage":  losses["an outage"],
+}
+
+func newStubborn() *fakeProcess { return &fakeProcess{runs: time.Hour, deaf: true} }
+
+func TestOneRequestSendsOneSIGTERM(t *testing.T) {
+	for name, stop := range stops {
+		withRig(t, name+" ends the shell, but not its child", func(t *testing.T, r *rig) {
+			stop(r)
+			child := newStubborn()
+			require.Error(t, r.runWith(&fakeProcess{runs: time.Hour}, child))
+			assert.Equal(t, 1, child.terms)
+			assert.Equal(t, syscall.SIGKILL, child.by)
+			assert.Contains(t, r.said.String(), "left running: 1; they are killed unless they end in time")
+		})
+	}
+}
+
+func TestCleanupOfATrapGetsTheGracePeriod(t *testing.T) {
+	for name, asked := range map[string]time.Duration{"SIGTERM": 15 * time.Second, "--max-hold": 16 * time.Second} {
+		for kind, daemon := range map[string]bool{"a process": false, "a daemon": true} {
+			withRig(t, kind+" after "+name, func(t *testing.T, r *rig) {
+				stops[name](r)
+				script := &fakeProcess{runs: asked + time.Second, deaf: true}
+				cleanup := &fakeProcess{Daemon: daemon, runs: time.Hour, trap: true}
+				_ = r.runWith(script, cleanup)
+				assert.Equal(t, syscall.SIGKILL, cleanup.by)
+				assert.Equal(t, asked+r.Grace, r.took)
+			})
+		}
+	}
+}
+
+func TestLaterRequestSendsNoSIGTERM(t *testing.T) {
+	// Each first request leads to SIGTERM within 5 s, and returns the command.
+	firsts := map[string]func(*rig) *fakeProcess{
+		"SIGTERM": func(r *rig) *fakeProcess {
+			r.signalAfter(time.Second, syscall.SIGTERM)
+			return newStubborn()
+		},
+		"--max-hold": func(r *rig) *fakeProcess {
+			r.MaxHold = time.Second
+			return newStubborn()
+		},
+		"SIGINT": func(r *rig) *fakeProcess {
+			r.signalAfter(time.Second, syscall.SIGINT)
+			return &fakeProcess{runs: time.Hour}
+		},
+		"the end of the command": func(*rig) *fakeProcess { return &fakeProcess{} },
+	}
+	for first, begin := range firsts {
+		for second, stop := range stops {
+			withRig(t, second+" after "+first, func(t *testing.T, r *rig) {
+				r.Grace = time.Minute
+				stop(r)
+				child := newStubborn()
+				_ = r.runWith(begin(r), child)
+
+				want := 1
+				if second == "SIGTERM" { // A signal from outside is forwarded each time.
+					want = 2
+				}
+				assert.Equal(t, want, child.terms)
+				assert.Equal(t, syscall.SIGKILL, child.by)
+
+				ownSignals := 1
+				if first == "SIGTERM" {
+					ownSignals = 0
+				}
+				assert.Equal(t, ownSignals, strings.Count(r.said.String(), " asked to "), r.said.String())
+			})
+		}
+	}
+
+	withRig(t, "a break after failed renewals", func(t *testing.T, r *rig) {
+		losses["an outage"](r)
+		time.AfterFunc(19*time.Second, func() {
+			r.breakLock()
+			r.faults.Clear()
+		})
+		command := newStubborn()
+		require.ErrorIs(t, r.runWith(command), ErrLost)
+		assert.Contains(t, r.said.String(), "an operator has broken it")
+		assert.Equal(t, 1, command.terms)
+	})
+}
+
+func TestNestedRunLeavesTheFirstSIGTERMToTheEnclosingRun(t *testing.T) {
+	withRig(t, "after SIGINT has ended both commands", func(t *testing.T, r *rig) {
+		r.Environ = func() []string { return []string{heldVar + "=web1/aaaaaaaaaaaaaaaa"} }
+		r.signalAfter(time.Second, syscall.SIGINT)
+		r.signalAfter(time.Second+reactionTime+2*lookInterval, syscall.SIGTERM)
+		child := newStubborn()
+		require.Error(t, r.runWith(&fakeProcess{runs: time.Hour}, child))
+		assert.Equal(t, 1, child.terms)
+	})
+}
