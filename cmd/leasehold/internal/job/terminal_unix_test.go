@@ -3,11 +3,15 @@
 package job
 
 import (
+	"context"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/mutex"
 )
 
 func TestCLIDoesNotStopBeforeItHasForwardedTheStop(t *testing.T) {
@@ -23,6 +27,64 @@ func TestCLIDoesNotStopBeforeItHasForwardedTheStop(t *testing.T) {
 		assert.Equal(t, lookInterval, c.next)
 
 		c.background.calls.Wait()
-		assert.True(t, c.forwardedStop())
+		assert.True(t, c.mayStop())
+	})
+}
+
+// after returns a command whose CLI has handled the given signals.
+func (r *rig) after(signals ...syscall.Signal) *command {
+	r.t.Cleanup(r.Notices.Flush)
+	client, err := mutex.New(r.rows, mutex.Config{})
+	require.NoError(r.t, err)
+	r.t.Cleanup(func() { assert.NoError(r.t, client.Close(context.Background())) })
+	guard, err := client.Lock(r.t.Context(), r.Name)
+	require.NoError(r.t, err)
+
+	c := &command{runner: r.runner, guard: guard, group: &r.group}
+	r.t.Cleanup(func() {
+		c.background.calls.Wait()
+		assert.NoError(r.t, guard.Unlock())
+	})
+	for _, sig := range signals {
+		c.jobControl(sig)
+	}
+	c.background.calls.Wait()
+	return c
+}
+
+func TestSIGCONTRevokesAStop(t *testing.T) {
+	withRig(t, "that was forwarded", func(t *testing.T, r *rig) {
+		assert.Zero(t, r.after(syscall.SIGTSTP, syscall.SIGCONT).terminal.stopping)
+	})
+	withRig(t, "that it has overtaken", func(t *testing.T, r *rig) {
+		assert.Zero(t, r.after(syscall.SIGCONT, syscall.SIGTSTP).terminal.stopping)
+	})
+	withRig(t, "even if the command has stopped already", func(t *testing.T, r *rig) {
+		c := r.after(syscall.SIGTSTP)
+		c.stopped(syscall.SIGTSTP)
+		c.checkTerminal()
+		assert.False(t, c.terminal.suspended, "the CLI still waits for SIGCONT")
+	})
+	withRig(t, "while it waits in the queue", func(t *testing.T, r *rig) {
+		c := r.after(syscall.SIGTSTP)
+		r.signals <- syscall.SIGCONT
+		assert.False(t, c.mayStop())
+	})
+}
+
+func TestSIGCONTRevokesNoLaterStop(t *testing.T) {
+	withRig(t, "after a moment", func(t *testing.T, r *rig) {
+		c := r.after(syscall.SIGTSTP, syscall.SIGCONT)
+		time.Sleep(2 * reordered)
+		c.jobControl(syscall.SIGTSTP)
+		assert.NotZero(t, c.terminal.stopping)
+	})
+	withRig(t, "right after fg", func(t *testing.T, r *rig) {
+		c := r.after(syscall.SIGTSTP)
+		c.suspend(func() {})
+		c.jobControl(syscall.SIGCONT)
+		c.jobControl(syscall.SIGTSTP)
+		assert.NotZero(t, c.terminal.stopping)
+		assert.False(t, c.terminal.suspended)
 	})
 }
