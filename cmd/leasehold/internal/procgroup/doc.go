@@ -43,7 +43,10 @@
 //   - Work that a service such as Docker, systemd, at or WMI starts for the command is not part of the group.
 //   - On macOS, and where /proc belongs to another PID namespace, orphans in other process groups are not found.
 //   - On macOS, and on Linux without CONFIG_PROC_CHILDREN, a listing reads the whole process table. Until it has
-//     finished, a kill only stops the command, and the process group that the command may have created.
+//     finished, a kill only stops the command, and the process group that the command may have created. It can
+//     also miss a chain of processes that each fork into a new session and exit, even while the supervisor lives.
+//   - After the supervisor's death, the CLI also kills the orphans of its other children, if they are younger than the
+//     supervisor and have a new process group or session. It cannot tell them from those of the command.
 //   - Nothing enforces the deadline while both the CLI and the supervisor are stopped.
 //   - If both are killed at the same time, Linux kills only the process groups of the supervisor and the command, and
 //     macOS kills nothing. Windows still kills every process.
