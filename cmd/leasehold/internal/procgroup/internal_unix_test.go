@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -55,6 +56,22 @@ func TestReadDeadline(t *testing.T) {
 	require.NoError(t, unix.Close(ends[1]))
 	_, open = read(5)
 	assert.False(t, open)
+}
+
+// The test's parent stands for a CLI whose feed has closed, but whose exit has not finished.
+func TestKillWaitsForTheExitOfTheCLI(t *testing.T) {
+	for range 3 { // A busy machine can make one call slow, even if it does not wait.
+		ends := make([]int, 2)
+		require.NoError(t, unix.Pipe(ends))
+		require.NoError(t, unix.Close(ends[1]))
+
+		began := BootClock()
+		var waiting sync.WaitGroup
+		waiting.Go(func() { awaitDeadline(uintptr(ends[0])) }) // It changes the priority of its thread.
+		waiting.Wait()
+		assert.GreaterOrEqual(t, BootClock()-began, exitLimit-time.Millisecond)
+		require.NoError(t, unix.Close(ends[0]))
+	}
 }
 
 // startShellAs starts a shell with the given argv[0], which runs until the end of the test.

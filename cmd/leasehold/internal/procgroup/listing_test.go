@@ -46,6 +46,14 @@ func (tl *tool) hangAt(pid int) string {
 	return fifo
 }
 
+// hangAtChildrenOf makes each kill hang when it looks for the children of the given process.
+func (tl *tool) hangAtChildrenOf(pid int) {
+	tl.t.Helper()
+	fifo := filepath.Join(tl.t.TempDir(), "children")
+	require.NoError(tl.t, unix.Mkfifo(fifo, 0o600))
+	tl.do(order{Do: "mount", Argv: []string{fifo, fmt.Sprintf("/proc/%d/task/%[1]d/children", pid)}})
+}
+
 // hideChildren simulates a kernel without CONFIG_PROC_CHILDREN.
 func (tl *tool) hideChildren() {
 	tl.t.Helper()
@@ -89,6 +97,43 @@ func TestKillNeedsNoListing(t *testing.T) {
 			assert.Empty(t, tl.rest(), "the output ends with the last process")
 		})
 	}
+}
+
+func TestKillStopsEachProcessBeforeAnyDies(t *testing.T) {
+	for _, name := range []string{"Kill", "the deadline"} {
+		t.Run(name, func(t *testing.T) {
+			tl := startToolWithMounts(t)
+			last := tl.startWorker("(WORK; exit); exit")
+			tl.hangAtChildrenOf(last)
+			kills[name](tl)
+			eventually(t, "both shells and the worker are stopped", func() bool {
+				running := func(p process) bool { return p.state != 'T' }
+				return len(slices.DeleteFunc(members(tl.group), running)) == 3
+			})
+		})
+	}
+}
+
+// gVisor lists every thread of a child. A false list of the command's children imitates that.
+func TestListingShowsNoThread(t *testing.T) {
+	tl := startToolWithMounts(t)
+	// The child is a second tool, which has several threads once it replies to an order.
+	reply := tl.run("sh", "-c", `(echo {}; exec sleep 100) | "$0" 3<&0 4>&1 & wait`, toolCommand(t).Path)
+	require.Contains(t, reply, "unknown order")
+	before := tl.do(order{Do: "processes"}).Left
+
+	var list []byte
+	for _, p := range before[1:] {
+		threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", p.PID))
+		require.NoError(t, err)
+		for _, thread := range threads {
+			list = fmt.Append(list, thread.Name(), " ")
+		}
+	}
+	children := filepath.Join(t.TempDir(), "children")
+	require.NoError(t, os.WriteFile(children, list, 0o600))
+	tl.do(order{Do: "mount", Argv: []string{children, fmt.Sprintf("/proc/%d/task/%[1]d/children", before[0].PID)}})
+	assert.Len(t, tl.do(order{Do: "processes"}).Left, len(before))
 }
 
 func TestListingDelaysNoDeadline(t *testing.T) {
