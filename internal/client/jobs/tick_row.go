@@ -19,7 +19,8 @@ import (
 //	owner     an owner ID of its own, which is finished when the run has ended
 //	metadata  the TakenTick as JSON
 //
-// The row is a lock with a minimum hold. Its JSON has no outcome, so no reader takes it for the record of a run.
+// The row is a lock with a minimum hold. If a crash reopens the tick, the row gets that hold only after a success, and
+// otherwise expires like any lock. Its JSON has no outcome, so no reader takes it for the record of a run.
 type TakenTick struct {
 	At  time.Time `json:"tick"` // with the offset of the schedule's zone
 	Run string    `json:"run"`  // the owner ID of the job's lock, as in the record of the run

@@ -1,0 +1,237 @@
+package scenario_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/aaravsoft/leasehold/internal/client/jobs"
+	"github.com/aaravsoft/leasehold/internal/testkit/faultstore"
+	. "github.com/aaravsoft/leasehold/mutex"
+)
+
+// With slowRead, the reads of manyJobs take 20 s, which is twice as long as any request may take.
+const (
+	manyJobs = 200
+	slowRead = 400 * time.Millisecond
+	turns    = 64
+)
+
+// withSlowHistory returns a client that needs slowRead to read a history.
+func (r *rig) withSlowHistory() *Client {
+	return r.on(failingList{r.mem, func(string) error {
+		time.Sleep(slowRead)
+		return nil
+	}}, Config{})
+}
+
+// burst starts many hourly jobs with WithReopenOnCrash at once.
+type burst struct {
+	starts sync.WaitGroup
+	runs   atomic.Int32 // counts the runs that have begun with a live context
+
+	mu   sync.Mutex
+	errs []error
+}
+
+func (b *burst) work(ctx context.Context) error {
+	if ctx.Err() == nil {
+		b.runs.Add(1)
+	}
+	return ctx.Err()
+}
+
+func (b *burst) each(n int, start func(name string) error) {
+	for i := range n {
+		b.starts.Go(func() {
+			if err := start(nth(i)); err != nil {
+				b.mu.Lock()
+				defer b.mu.Unlock()
+				b.errs = append(b.errs, err)
+			}
+		})
+	}
+}
+
+func (b *burst) start(ctx context.Context, c *Client, n int, opts ...Option) {
+	opts = append([]Option{WithReopenOnCrash()}, opts...)
+	b.each(n, func(name string) error {
+		_, err := c.OncePerTick(ctx, name, everyHour, b.work, opts...)
+		return err
+	})
+}
+
+func (b *burst) startWriters(ctx context.Context, c *Client, n int) {
+	b.each(n, func(name string) error {
+		err := c.RWLock(name, 1).Write(ctx, b.work, WithSchedule(everyHour), WithReopenOnCrash())
+		if _, skipped := errors.AsType[*jobs.TickTakenError](err); skipped {
+			return nil
+		}
+		return err
+	})
+}
+
+// requireRuns waits for all starts, and requires that none has failed.
+func (b *burst) requireRuns(t *testing.T, n int) {
+	t.Helper()
+	b.starts.Wait()
+	require.NoError(t, errors.Join(b.errs[:min(len(b.errs), 1)]...), "%d starts have failed", len(b.errs))
+	require.EqualValues(t, n, b.runs.Load())
+}
+
+func TestManyStartsTakeTurns(t *testing.T) {
+	for name, option := range map[string]Option{
+		"by default":          nil,
+		"without a wait":      WithWait(0),
+		"with a maximum hold": WithMaxHold(10 * time.Second),
+	} {
+		bubble(t, "two instances run each job once and report nothing, "+name, func(t *testing.T) {
+			r := newRig(t)
+			var b burst
+			b.start(t.Context(), r.withSlowHistory(), manyJobs, option)
+			time.Sleep(100 * time.Millisecond)
+			b.start(t.Context(), r.withSlowHistory(), manyJobs, option)
+			b.requireRuns(t, manyJobs)
+		})
+	}
+
+	bubble(t, "the queue may last longer than a minute", func(t *testing.T) {
+		r := newRig(t)
+		var b burst
+		b.start(t.Context(), r.withSlowHistory(), 4*manyJobs, WithMaxHold(10*time.Second), WithWait(0))
+		b.requireRuns(t, 4*manyJobs)
+		assert.Greater(t, r.at(), time.Minute)
+	})
+
+	bubble(t, "the writers of RWLocks queue too", func(t *testing.T) {
+		r := newRig(t)
+		var b burst
+		b.startWriters(t.Context(), r.withSlowHistory(), manyJobs)
+		time.Sleep(100 * time.Millisecond)
+		b.startWriters(t.Context(), r.withSlowHistory(), manyJobs)
+		b.requireRuns(t, manyJobs)
+	})
+
+	bubble(t, "an instance that is canceled leaves its ticks to the other", func(t *testing.T) {
+		r := newRig(t)
+		var canceled, other burst
+		ctx, cancel := context.WithCancel(t.Context())
+		canceled.start(ctx, r.withSlowHistory(), manyJobs)
+		time.Sleep(100 * time.Millisecond)
+		other.start(t.Context(), r.withSlowHistory(), manyJobs)
+
+		time.Sleep(5*time.Second + slowRead/2)
+		cancel()
+		canceled.starts.Wait()
+		assert.Less(t, r.at(), 6*time.Second)
+		other.requireRuns(t, manyJobs-int(canceled.runs.Load()))
+	})
+
+	for name, end := range map[string]struct {
+		want error
+		do   func(*Client, context.CancelFunc)
+	}{
+		"Close":      {ErrClosed, func(c *Client, _ context.CancelFunc) { _ = c.Close(context.Background()) }},
+		"its parent": {context.Canceled, func(_ *Client, cancel context.CancelFunc) { cancel() }},
+	} {
+		bubble(t, name+" ends the wait of a start at once", func(t *testing.T) {
+			r := newRig(t)
+			c := r.withSlowHistory()
+			var ahead burst
+			ahead.start(t.Context(), c, manyJobs)
+			r.sleepUntil(time.Second)
+
+			parent, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			ahead.starts.Go(func() {
+				time.Sleep(time.Second)
+				end.do(c, cancel)
+			})
+			_, err := c.OncePerTick(t.Context(), "job", everyHour, works(0, nil), WithReopenOnCrash(), WithParent(parent))
+			assert.ErrorIs(t, err, end.want)
+			assert.Equal(t, 2*time.Second, r.at())
+			ahead.starts.Wait()
+		})
+	}
+
+	bubble(t, "a job without the option and a repetition do not queue", func(t *testing.T) {
+		r := newRig(t)
+		c := r.withSlowHistory()
+		var b burst
+		b.start(t.Context(), c, manyJobs)
+		r.sleepUntil(time.Second)
+
+		assert.True(t, startHourly(t, c))
+		assert.True(t, startHourly(t, c, WithReopenOnCrash(), WithRepeat(r.start)))
+		assert.Less(t, r.at(), 3*time.Second)
+		b.requireRuns(t, manyJobs)
+	})
+}
+
+func TestStartsThatWaitForHoldersLeaveTheirTurns(t *testing.T) {
+	for name, test := range map[string]struct {
+		suffix string // of the names that are held
+		start  func(context.Context, *burst, *Client)
+	}{
+		"of the name": {"", func(ctx context.Context, b *burst, c *Client) { b.start(ctx, c, 2*turns, WithWait(time.Hour)) }},
+		"of a slot":   {"/reader 1", func(ctx context.Context, b *burst, c *Client) { b.startWriters(ctx, c, 2*turns) }},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			r := newRig(t)
+			c, holder := r.healthy(Config{}), r.healthy(Config{})
+			var held []*Guard
+			for i := range 2 * turns {
+				held = append(held, mustLock(t, holder, nth(i)+test.suffix))
+			}
+			r.sleepUntil(10 * time.Second)
+
+			var b burst
+			test.start(t.Context(), &b, c)
+			r.sleepUntil(11 * time.Second)
+			assert.True(t, startHourly(t, c, WithReopenOnCrash()))
+			assert.Less(t, r.at(), 13*time.Second)
+
+			for _, g := range held {
+				require.NoError(t, g.Unlock())
+			}
+			b.requireRuns(t, 2*turns)
+		})
+	}
+}
+
+func TestManyStartsWhileTheDatabaseHangs(t *testing.T) {
+	hang := faultstore.Fault{Ops: faultstore.Acquire, HangBefore: true}
+
+	bubble(t, "they do not wait for each other's timeouts", func(t *testing.T) {
+		r := newRig(t)
+		r.faults.Add(hang)
+		defer r.faults.Free()
+
+		var b burst
+		b.start(t.Context(), r.client(Config{}), manyJobs, WithWait(0))
+		b.starts.Wait()
+		assert.LessOrEqual(t, r.at(), 20*time.Second)
+		require.Len(t, b.errs, manyJobs)
+		for _, err := range b.errs {
+			require.ErrorIs(t, err, ErrUnavailable)
+		}
+	})
+
+	bubble(t, "they run when it responds again", func(t *testing.T) {
+		r := newRig(t)
+		r.faults.Add(hang)
+
+		var b burst
+		b.start(t.Context(), r.client(Config{}), manyJobs)
+		time.Sleep(25 * time.Second)
+		r.faults.Clear()
+		r.faults.Free()
+		b.requireRuns(t, manyJobs)
+	})
+}
