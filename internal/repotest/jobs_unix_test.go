@@ -37,6 +37,8 @@ func TestCommandsForJobs(t *testing.T) {
 		"a job is added without a run":     addJob,
 		"a schedule is changed":            changeSchedule,
 		"a pod is retried after a kill":    retryCrashedPod,
+		"a killed command is retried":      retryKilledCommand,
+		"a skip ends the retries":          endRetries,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newMachine(t, bin, server)) })
 	}
@@ -203,21 +205,46 @@ func retryCrashedPod(t *testing.T, m machine) {
 	words := excerpt(t, read(t, "examples/schedulers.md"), `command: \[(.*) /report\]`)
 	pod := "exec " + strings.ReplaceAll(words, ",", "")
 
-	first := m.command(t, pod+" sh -c 'echo began; exec sleep 600'")
-	out, err := first.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, first.Start())
-	_, err = bufio.NewReader(out).ReadString('\n')
-	require.NoError(t, err)
-	require.NoError(t, first.Process.Kill())
-	require.Error(t, first.Wait())
-
+	m.crash(t, pod)
 	m.expect(t, 75, pod+" true")
 
-	_, err = m.server.Ask(t.Context(), "UPDATE leasehold.leases SET expires = expires - interval '30 s'") // the TTL passes
-	require.NoError(t, err)
+	m.passTTL(t)
 	assert.Contains(t, m.run(t, pod+" echo again 2>&1"), "has probably crashed\nagain\n")
 	m.expect(t, 75, pod+" true")
+}
+
+func retryKilledCommand(t *testing.T, m machine) {
+	line := strings.Replace(m.retryLine, "--reopen-on-crash", "--reopen-on-failure", 1)
+	m.expect(t, 137, strings.Replace(line, "/usr/local/bin/report", "sh -c 'kill -9 $$'", 1))
+	assert.Equal(t, ranFor(m.tick), m.run(t, line))
+}
+
+func endRetries(t *testing.T, m machine) {
+	for range 2 {
+		m.crash(t, "exec "+strings.TrimSuffix(m.retryLine, "/usr/local/bin/report"))
+		m.passTTL(t)
+	}
+	m.run(t, onDayOf(m.tick, m.skip))
+	m.passTTL(t)
+	assert.Empty(t, m.run(t, m.retryLine))
+}
+
+// crash adds a command to the line, and kills the CLI while that command runs.
+func (m machine) crash(t *testing.T, line string) {
+	cli := m.command(t, line+" sh -c 'echo began; exec sleep 600'")
+	out, err := cli.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, cli.Start())
+	_, err = bufio.NewReader(out).ReadString('\n')
+	require.NoError(t, err)
+	require.NoError(t, cli.Process.Kill())
+	require.Error(t, cli.Wait())
+}
+
+// passTTL ages all rows by the default TTL.
+func (m machine) passTTL(t *testing.T) {
+	_, err := m.server.Ask(t.Context(), "UPDATE leasehold.leases SET expires = expires - interval '30 s'")
+	require.NoError(t, err)
 }
 
 // machine runs printed commands with an empty lock table, and with a job that prints its tick.

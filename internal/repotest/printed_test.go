@@ -20,8 +20,7 @@ func TestPrintedSamples(t *testing.T) {
 	pace.SkipUnlessExhaustive(t) // it needs a compiler
 	printed := strings.NewReplacer(
 		"WORKER", samplesBelow(t, "docs/recipes.md", "Partitions")[0],
-		"VENDOR", samplesBelow(t, "docs/recipes.md", "Semaphore")[1],
-		"SHUTDOWN", samplesBelow(t, "docs/recipes.md", "Semaphore")[2],
+		"SHUTDOWN", samplesBelow(t, "docs/using.md", "Shutdown")[0],
 		"TOKEN", samplesBelow(t, "docs/recipes.md", "Refreshing a shared token")[0],
 		"ALERT", samplesBelow(t, "docs/jobs.md", "Alert on a missed run")[0],
 		"README", settleIn(t, read(t, "README.md")),
@@ -29,13 +28,12 @@ func TestPrintedSamples(t *testing.T) {
 		"GODOC", settleIn(t, uncommented(t, "mutex/client_default.go")),
 		"MANUAL_MIDDLEWARE", middlewareIn(t, read(t, "docs/using.md")),
 		"PACKAGE_MIDDLEWARE", middlewareIn(t, uncommented(t, "mutex/mutexhttp/middleware.go")),
-	).Replace(printedSamples)
+	).Replace(printedSamples + printedShutdown)
 
-	out := testPrinted(t, ".", printed, "worker_test.go", "handler_test.go", "vendor_test.go", "token_test.go", "alert_test.go")
+	out := testPrinted(t, ".", printed, "worker_test.go", "handler_test.go", "token_test.go", "alert_test.go")
 	require.Contains(t, out, "--- PASS: TestAlert")
 	require.Contains(t, out, "--- PASS: TestWorker")
 	require.Contains(t, out, "--- PASS: TestHandler")
-	require.Contains(t, out, "--- PASS: TestVendor")
 	require.Contains(t, out, "--- PASS: TestToken")
 }
 
@@ -48,10 +46,14 @@ func TestPrintedIntegrations(t *testing.T) {
 		"TASK", schedulers[0],
 		"ROBFIG", schedulers[1],
 		"GOCRON", schedulers[2],
+		"VENDOR", samplesBelow(t, "docs/recipes.md", "Semaphore")[1],
+		"SHUTDOWN", samplesBelow(t, "docs/using.md", "Shutdown")[0],
 		"WITHDRAW", samples(t, "examples/integrations/README.md")[0],
-	).Replace(printedIntegrations)
+	).Replace(printedIntegrations + printedShutdown)
 
-	out := testPrinted(t, "examples/integrations", printed, "schedulers_test.go", "echo_test.go")
+	out := testPrinted(t, "examples/integrations", printed, "schedulers_test.go", "vendor_test.go", "shutdown_test.go", "echo_test.go")
+	require.Contains(t, out, "--- PASS: TestVendor")
+	require.Contains(t, out, "--- PASS: TestShutdown")
 	require.Contains(t, out, "--- PASS: TestSchedulers")
 	require.Contains(t, out, "--- PASS: TestEcho")
 }
@@ -67,10 +69,12 @@ func TestPrintedTransactions(t *testing.T) {
 		"INTX", nested[0],
 		"SEPARATELY", nested[1],
 		"OUTBOX", samplesBelow(t, "docs/recipes.md", "Stopping gracefully")[0],
+		"WORKERS", samplesBelow(t, "docs/using.md", "Workers under one guard")[0],
 		"SETTLE", patient.Replace(settleIn(t, read(t, "docs/postgresql.md"))),
 	).Replace(printedTransactions)
 
-	out := testPrinted(t, ".", printed, "billing_test.go", "postgres_test.go", "outbox_test.go", "pgx_test.go")
+	out := testPrinted(t, ".", printed, "billing_test.go", "postgres_test.go", "outbox_test.go", "workers_test.go", "pgx_test.go")
+	require.Contains(t, out, "--- PASS: TestWorkers")
 	require.Contains(t, out, "--- PASS: TestBilling")
 	require.Contains(t, out, "--- PASS: TestAuditRow")
 	require.Contains(t, out, "--- PASS: TestOutbox")
@@ -91,15 +95,6 @@ func testPrinted(t *testing.T, moduleDir, declarations string, tests ...string) 
 const printedSamples = `
 func worker(ctx context.Context, locks *mutex.Client, names []string, consume func(context.Context, string) error) error {
 	WORKER
-}
-
-func limited(ctx context.Context, locks *mutex.Client, callVendor func(context.Context) error) error {
-	VENDOR
-	return err
-}
-
-func shutDown(locks *mutex.Client, server interface{ Shutdown(context.Context) error }) error {
-	SHUTDOWN
 }
 
 TOKEN
@@ -132,7 +127,22 @@ var schedulers = map[string]func(context.Context, *mutex.Client, func(context.Co
 	},
 }
 
+func limited(ctx context.Context, locks *mutex.Client, callVendor func(context.Context) error) error {
+	VENDOR
+	return err
+}
+
 WITHDRAW
+`
+
+// printedShutdown declares runService, which returns when the process would exit. absent stands in for a scheduler or a leader.
+const printedShutdown = `
+func runService(ctx context.Context, locks *mutex.Client, server interface{ Shutdown(context.Context) error },
+	runScheduler, runLeader func(context.Context) error) error {
+	SHUTDOWN
+}
+
+func absent(context.Context) error { return nil }
 `
 
 const printedTransactions = `
@@ -153,6 +163,10 @@ func separately(ctx context.Context, locks *mutex.Client, audit func(context.Con
 func outbox(ctx context.Context, locks *mutex.Client, sendBatch func(context.Context, *sql.Tx) error) error {
 	OUTBOX
 	return err
+}
+
+func reserveAll(locks *mutex.Client, guard *mutex.Guard, items []string, reserve func(context.Context, *sql.Tx, string) error) error {
+	WORKERS
 }
 
 var settle = SETTLE

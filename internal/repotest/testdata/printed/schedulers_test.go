@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -60,7 +61,7 @@ func (f *fleet) start(t *testing.T) (stop func() error) {
 	require.NoError(t, err)
 	ctx, terminate := context.WithCancel(context.Background())
 	exited := make(chan error)
-	go func() { exited <- f.sample(ctx, locks, f.report) }()
+	go func() { exited <- runService(ctx, locks, &http.Server{}, f.scheduler(locks), absent) }()
 	synctest.Wait()
 
 	stop = sync.OnceValue(func() error {
@@ -76,6 +77,11 @@ func (f *fleet) start(t *testing.T) (stop func() error) {
 	})
 	t.Cleanup(func() { _ = stop() })
 	return stop
+}
+
+// scheduler returns the function runScheduler of an instance.
+func (f *fleet) scheduler(locks *mutex.Client) func(context.Context) error {
+	return func(ctx context.Context) error { return f.sample(ctx, locks, f.report) }
 }
 
 // report is the job.
@@ -185,10 +191,21 @@ func TestSchedulersRetryAFailedRun(t *testing.T) {
 
 func TestSchedulersCatchUpAfterAllInstancesWereDown(t *testing.T) {
 	withEachScheduler(t, func(t *testing.T, f *fleet) {
-		time.Sleep(20 * time.Hour)
+		time.Sleep(3*time.Hour + 50*time.Minute)
 		f.start(t)
 		time.Sleep(time.Hour)
-		assert.Equal(t, []string{"Jan 2 at 23:00: done"}, f.takeRuns())
+		assert.Equal(t, []string{"Jan 2 at 06:45: done"}, f.takeRuns())
+	})
+}
+
+func TestSchedulersStopRetryingAfterFourHours(t *testing.T) {
+	withEachScheduler(t, func(t *testing.T, f *fleet) {
+		f.failures = 1000
+		f.start(t)
+		time.Sleep(day)
+		runs := f.takeRuns()
+		require.Len(t, runs, 16)
+		assert.Equal(t, "Jan 2 at 06:45: failed", runs[15])
 	})
 }
 

@@ -179,6 +179,37 @@ func TestTokenSurvivesACallerThatHangsUp(t *testing.T) {
 	})
 }
 
+func TestTokenIsSavedDuringAShutdown(t *testing.T) {
+	for takes, drain := range map[time.Duration]time.Duration{
+		20 * time.Second: 0,
+		75 * time.Second: 2 * time.Minute, // with the default, Close would return first
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			a := newAccount(t)
+			a.afterRotation = func() { time.Sleep(takes - 10*time.Second) }
+			var err error
+			locks, err = mutex.New(a.kit.Client.Store(), mutex.Config{Drain: drain})
+			require.NoError(t, err)
+			wait := begin(t)
+
+			terminated, terminate := context.WithCancel(t.Context())
+			terminate()
+			require.ErrorIs(t, runService(terminated, locks, busyServer{}, absent, absent), context.DeadlineExceeded)
+
+			assert.EqualValues(t, 1, a.stored.Load().serial, "the token is saved before the process exits")
+			assert.NoError(t, wait())
+		})
+	}
+}
+
+// busyServer has a request that outlasts its shutdown.
+type busyServer struct{}
+
+func (busyServer) Shutdown(ctx context.Context) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
 func TestTokenSurvivesALostLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newAccount(t)

@@ -132,7 +132,10 @@ func TestVendorKeepsItsLimitDuringADeploy(t *testing.T) {
 			old.serve(t.Context(), v, 20)
 			next.serve(t.Context(), v, 5)
 
-			assert.ErrorIs(t, shutDown(old.locks, old), context.DeadlineExceeded, "some callers were still waiting")
+			terminated, terminate := context.WithCancel(t.Context())
+			terminate()
+			err = runService(terminated, old.locks, old, absent, absent)
+			assert.ErrorIs(t, err, context.DeadlineExceeded, "some callers were still waiting")
 			assert.True(t, old.stopped)
 			synctest.Wait()
 			servedAtExit := old.served.Load()
