@@ -91,6 +91,14 @@ func TestLaterRequestSendsNoSIGTERM(t *testing.T) {
 		}
 	}
 
+	withRig(t, "SIGINT after SIGTERM", func(t *testing.T, r *rig) {
+		r.signalAfter(time.Second, syscall.SIGTERM)
+		r.signalAfter(2*time.Second, syscall.SIGINT)
+		child := newStubborn()
+		_ = r.runWith(&fakeProcess{runs: 3 * time.Second, deaf: true}, child)
+		assert.Equal(t, 1, child.terms)
+	})
+
 	withRig(t, "a break after failed renewals", func(t *testing.T, r *rig) {
 		losses["an outage"](r)
 		time.AfterFunc(19*time.Second, func() {

@@ -47,3 +47,56 @@ func TestProcessIsKeptIfAFilterRefusesTgkill(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyOrphansOfTheCommandCount(t *testing.T) {
+	const began, helper, fresh = 1000, 1 << 23, 1<<23 + 1 // No real process has such an ID.
+	session, err := unix.Getsid(0)
+	require.NoError(t, err)
+	tr := &tree{older: []process{{group: helper, session: helper}, {group: helper - 1, session: session}}}
+	tr.abandoned.Store(true)
+
+	for name, test := range map[string]struct {
+		orphan process
+		counts bool
+	}{
+		"a new process group":      {process{group: fresh, session: session, started: began}, true},
+		"a new session":            {process{group: fresh, session: fresh, started: began}, true},
+		"a zombie":                 {process{group: fresh, session: fresh, started: began, dead: true}, true},
+		"an older process":         {process{group: fresh, session: fresh, started: began - 1}, false},
+		"the CLI's process group":  {process{group: unix.Getpgrp(), session: session, started: began}, false},
+		"a helper's process group": {process{group: helper - 1, session: session, started: began}, false},
+		"a helper's session":       {process{group: fresh, session: helper, started: began}, false},
+	} {
+		test.orphan.parent = os.Getpid()
+		assert.Equal(t, test.counts, tr.lostParent(test.orphan, began), name)
+	}
+}
+
+// The test stands for the CLI, and its children for the supervisor and the orphans.
+func TestGroupIsGoneOnlyAfterTheSupervisorAndItsOrphans(t *testing.T) {
+	if !listsChildren(os.Getpid()) {
+		t.Skip("the kernel does not list children")
+	}
+	start := func() int {
+		cmd := exec.Command("sleep", "100")
+		cmd.SysProcAttr = &unix.SysProcAttr{Setpgid: true}
+		require.NoError(t, cmd.Start())
+		t.Cleanup(func() {
+			_ = cmd.Process.Kill()
+			_ = cmd.Wait()
+		})
+		return cmd.Process.Pid
+	}
+	tr := &tree{supervisor: start()}
+	tr.abandoned.Store(true)
+	assert.False(t, tr.killOrphans(), "the supervisor may still have children")
+
+	tr.killSupervisor()
+	require.NoError(t, unix.Waitid(unix.P_PID, tr.supervisor, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil))
+	orphans := []int{start(), start(), start()}
+	poll(tr.killOrphans)
+	for _, pid := range orphans {
+		assert.Equal(t, unix.ESRCH, unix.Kill(pid, 0))
+	}
+	assert.NoError(t, unix.Kill(tr.supervisor, 0), "the supervisor's ID stays reserved")
+}
