@@ -39,14 +39,13 @@ func (s *tickStart) attemptInTurn(ctx context.Context, o options, w *tickWait) (
 	}
 	w.queued += time.Since(arrived)
 
-	turns := &s.client.turns
 	var once sync.Once
 	s.endTurn = func(err error) {
 		once.Do(func() {
 			if !errors.Is(err, ErrUnavailable) {
-				turns.served.Add(1)
+				s.client.turns.served.Add(1)
 			}
-			<-turns.taken
+			<-s.client.turns.taken
 		})
 	}
 	defer func() { s.endTurn(r.err) }()

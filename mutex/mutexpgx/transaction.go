@@ -100,7 +100,9 @@ func (t *transaction) Commit(ctx context.Context) error {
 
 func (t *transaction) End(ctx context.Context, failure error) {
 	if !t.over {
-		if t.isPooled() && t.dialect.IsReadOnly(failure) {
+		_, fromWrappedPool := t.tx.(*pgxpool.Tx)
+		pooled := t.conn != nil || fromWrappedPool // any other connection belongs to the caller
+		if pooled && t.dialect.IsReadOnly(failure) {
 			_ = t.tx.Conn().Close(ctx) // before the rollback, which can return the connection to its pool
 		}
 		_ = t.tx.Rollback(ctx)
@@ -108,11 +110,4 @@ func (t *transaction) End(ctx context.Context, failure error) {
 	if t.conn != nil {
 		t.conn.Release()
 	}
-}
-
-// isPooled reports whether the connection comes from a pool, which replaces it if it is closed. Any other connection
-// belongs to the caller.
-func (t *transaction) isPooled() bool {
-	_, fromWrappedPool := t.tx.(*pgxpool.Tx)
-	return t.conn != nil || fromWrappedPool
 }

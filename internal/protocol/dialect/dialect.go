@@ -103,11 +103,8 @@ func (d Rules) Refused(commit error) bool {
 	return hasSQLState(commit, postgresRefusals...) || refusedByOtherDriver(commit)
 }
 
-// IsReadOnly reports whether the server has refused a write because it is read-only, as a former primary is.
+// IsReadOnly reports whether err is the refusal of a write by a read-only server, such as a former primary. err may be nil.
 func (d Rules) IsReadOnly(err error) bool {
-	if err == nil {
-		return false
-	}
 	if d.ReadOnly != nil {
 		return d.ReadOnly(err)
 	}
