@@ -17,7 +17,6 @@ type tickWait struct {
 	hasReaders bool          // the lock is an RWLock
 
 	outage      time.Duration // the time from began to the last attempt that found the store unavailable
-	queued      time.Duration // how long the start has waited in [tickTurns]
 	inLineUntil time.Time     // zero until the start waits in line for the name
 	otherRun    string        // the owner ID of a holder of the name that is known to work on another tick
 	newHolder   string        // the owner ID of the last holder of the name that may have been about to take the tick
@@ -41,7 +40,7 @@ func (w *tickWait) verdict(err error, now time.Time) error {
 	}
 
 	// Look again, because only the tick's row can show whether the holder of the name does the work.
-	if jobs.MayTakeTick(held, w.takeLimit) && waited-w.queued < max(w.storeWait(), w.takeLimit) {
+	if jobs.MayTakeTick(held, w.takeLimit) && waited < max(w.storeWait(), w.takeLimit) {
 		w.watchNewHolder(held)
 		return nil
 	}

@@ -29,7 +29,8 @@ type Rules struct {
 	// full server. It may be nil.
 	Outage func(error) bool
 
-	// ReadOnly reports whether an error of the store's driver means that the server takes no writes. It may be nil.
+	// ReadOnly reports whether an error of the store's driver means that the server takes no writes. If it is nil, only
+	// the SQLSTATE counts.
 	ReadOnly func(error) bool
 
 	// Admit is the first step on the connection of a transaction, unless it is nil. It may delay or refuse the transaction,

@@ -20,7 +20,7 @@ import (
 const (
 	manyJobs = 200
 	slowRead = 400 * time.Millisecond
-	turns    = 64
+	turns    = 16
 )
 
 // withSlowHistory returns a client that needs slowRead to read a history.
@@ -89,7 +89,8 @@ func TestManyStartsTakeTurns(t *testing.T) {
 	for name, option := range map[string]Option{
 		"by default":          nil,
 		"without a wait":      WithWait(0),
-		"with a maximum hold": WithMaxHold(10 * time.Second),
+		"with a maximum hold": WithMaxHold(2 * time.Second),
+		"with a short TTL":    WithTTL(10 * time.Second),
 	} {
 		bubble(t, "two instances run each job once and report nothing, "+name, func(t *testing.T) {
 			r := newRig(t)
@@ -160,7 +161,42 @@ func TestManyStartsTakeTurns(t *testing.T) {
 		})
 	}
 
-	bubble(t, "a job without the option and a repetition do not queue", func(t *testing.T) {
+	bubble(t, "a start whose tick is taken while it queues does not lock the name", func(t *testing.T) {
+		r := newRig(t)
+		r.faults.Add(faultstore.Fault{Ops: faultstore.Acquire, Delay: slowRead})
+		c := r.client(Config{})
+		var b burst
+		b.start(t.Context(), c, 4*turns)
+		r.sleepUntil(time.Millisecond)
+
+		b.starts.Go(func() { assert.False(t, startHourly(t, c, WithReopenOnCrash())) })
+		r.sleepUntil(2 * time.Millisecond)
+		assert.True(t, startHourly(t, r.healthy(Config{}), WithReopenOnCrash()))
+
+		b.requireRuns(t, 4*turns)
+		assert.Zero(t, r.faults.Claims(faultstore.Acquire, "job"))
+	})
+
+	bubble(t, "retries after a crash wait for late records together", func(t *testing.T) {
+		r := newRig(t)
+		dying := &unluckyStore{Store: r.mem, mishap: crashes}
+		victim, err := New(dying, Config{})
+		require.NoError(t, err)
+		defer victim.Close(context.Background())
+		for i := range 4 * turns {
+			defer mustLock(t, victim, nth(i), WithSchedule(everyHour), WithReopenOnCrash()).Unlock()
+		}
+		r.sleepUntil(time.Second)
+		dying.crash()
+		r.sleepUntil(time.Minute)
+
+		var b burst
+		b.start(t.Context(), r.healthy(Config{}), 4*turns)
+		b.requireRuns(t, 4*turns)
+		assert.Equal(t, time.Minute+jobs.WriteDelay, r.at())
+	})
+
+	bubble(t, "a job without the option, a tick that is done and a repetition do not queue", func(t *testing.T) {
 		r := newRig(t)
 		c := r.withSlowHistory()
 		var b burst
@@ -168,6 +204,7 @@ func TestManyStartsTakeTurns(t *testing.T) {
 		r.sleepUntil(time.Second)
 
 		assert.True(t, startHourly(t, c))
+		assert.False(t, startHourly(t, c, WithReopenOnCrash()))
 		assert.True(t, startHourly(t, c, WithReopenOnCrash(), WithRepeat(r.start)))
 		assert.Less(t, r.at(), 3*time.Second)
 		b.requireRuns(t, manyJobs)
@@ -205,7 +242,7 @@ func TestStartsThatWaitForHoldersLeaveTheirTurns(t *testing.T) {
 	}
 }
 
-func TestManyStartsWhileTheDatabaseHangs(t *testing.T) {
+func TestManyStartsWhileTheDatabaseFails(t *testing.T) {
 	hang := faultstore.Fault{Ops: faultstore.Acquire, HangBefore: true}
 
 	bubble(t, "they do not wait for each other's timeouts", func(t *testing.T) {
@@ -221,6 +258,22 @@ func TestManyStartsWhileTheDatabaseHangs(t *testing.T) {
 		for _, err := range b.errs {
 			require.ErrorIs(t, err, ErrUnavailable)
 		}
+	})
+
+	bubble(t, "the queue does not use up their wait for it", func(t *testing.T) {
+		r := newRig(t)
+		outage := r.start.Add(15 * time.Second)
+		c := r.on(failingList{r.mem, func(string) error {
+			time.Sleep(slowRead)
+			if since := time.Since(outage); since > 0 && since < time.Second {
+				return downError(errDown)
+			}
+			return nil
+		}}, Config{})
+
+		var b burst
+		b.start(t.Context(), c, manyJobs, WithWait(10*time.Second))
+		b.requireRuns(t, manyJobs)
 	})
 
 	bubble(t, "they run when it responds again", func(t *testing.T) {
