@@ -72,6 +72,30 @@ func TestSIGCONTRevokesAStop(t *testing.T) {
 	})
 }
 
+// signalLog is a group that records its signals.
+type signalLog struct {
+	fakeGroup
+	sent []syscall.Signal
+}
+
+func (g *signalLog) Signal(sig syscall.Signal) error {
+	g.sent = append(g.sent, sig)
+	return nil
+}
+
+func TestCommandDoesNotStayStoppedInTheForeground(t *testing.T) {
+	withRig(t, "if its stop is reported just after SIGCONT", func(t *testing.T, r *rig) {
+		c := r.after(syscall.SIGCONT)
+		group := &signalLog{}
+		c.group = group
+		c.terminal.given = true
+
+		c.stopped(syscall.SIGTSTP)
+		c.background.calls.Wait()
+		assert.Equal(t, []syscall.Signal{syscall.SIGCONT}, group.sent)
+	})
+}
+
 func TestSIGCONTRevokesNoLaterStop(t *testing.T) {
 	withRig(t, "after a moment", func(t *testing.T, r *rig) {
 		c := r.after(syscall.SIGTSTP, syscall.SIGCONT)

@@ -37,17 +37,24 @@ func TestOneRequestSendsOneSIGTERM(t *testing.T) {
 
 func TestCleanupOfATrapGetsTheGracePeriod(t *testing.T) {
 	for name, asked := range map[string]time.Duration{"SIGTERM": 15 * time.Second, "--max-hold": 16 * time.Second} {
-		for kind, daemon := range map[string]bool{"a process": false, "a daemon": true} {
-			withRig(t, kind+" after "+name, func(t *testing.T, r *rig) {
-				stops[name](r)
-				script := &fakeProcess{runs: asked + time.Second, deaf: true}
-				cleanup := &fakeProcess{Daemon: daemon, runs: time.Hour, trap: true}
-				_ = r.runWith(script, cleanup)
-				assert.Equal(t, syscall.SIGKILL, cleanup.by)
-				assert.Equal(t, asked+r.Grace, r.took)
-			})
-		}
+		withRig(t, "after "+name, func(t *testing.T, r *rig) {
+			stops[name](r)
+			script := &fakeProcess{runs: asked + time.Second, deaf: true}
+			cleanup := &fakeProcess{runs: time.Hour, trap: true}
+			_ = r.runWith(script, cleanup)
+			assert.Equal(t, syscall.SIGKILL, cleanup.by)
+			assert.Equal(t, asked+r.Grace, r.took)
+		})
 	}
+}
+
+func TestServiceThatATrapRestartsOutlivesMaxHold(t *testing.T) {
+	withRig(t, "if the script exits by itself", func(t *testing.T, r *rig) {
+		stops["--max-hold"](r)
+		service := &fakeProcess{Daemon: true, runs: time.Hour, trap: true}
+		_ = r.runWith(&fakeProcess{runs: r.MaxHold + time.Second, deaf: true}, service)
+		assert.False(t, service.ended)
+	})
 }
 
 func TestLaterRequestSendsNoSIGTERM(t *testing.T) {
@@ -82,11 +89,8 @@ func TestLaterRequestSendsNoSIGTERM(t *testing.T) {
 				assert.Equal(t, want, child.terms)
 				assert.Equal(t, syscall.SIGKILL, child.by)
 
-				ownSignals := 1
-				if first == "SIGTERM" {
-					ownSignals = 0
-				}
-				assert.Equal(t, ownSignals, strings.Count(r.said.String(), " asked to "), r.said.String())
+				asksLeftovers := first == "SIGINT" || first == "the end of the command"
+				assert.Equal(t, asksLeftovers, strings.Contains(r.said.String(), " asked to "), r.said.String())
 			})
 		}
 	}
