@@ -20,15 +20,15 @@ import (
 const (
 	manyJobs = 200
 	slowRead = 400 * time.Millisecond
-	turns    = 16
+	turns    = 32
 )
 
 // withSlowHistory returns a client that needs slowRead to read a history.
-func (r *rig) withSlowHistory() *Client {
-	return r.on(failingList{r.mem, func(string) error {
-		time.Sleep(slowRead)
-		return nil
-	}}, Config{})
+func (r *rig) withSlowHistory() *Client { return r.on(failingList{r.mem, slowly}, Config{}) }
+
+func slowly(string) error {
+	time.Sleep(slowRead)
+	return nil
 }
 
 // burst starts many hourly jobs with WithReopenOnCrash at once.
@@ -89,8 +89,8 @@ func TestManyStartsTakeTurns(t *testing.T) {
 	for name, option := range map[string]Option{
 		"by default":          nil,
 		"without a wait":      WithWait(0),
-		"with a maximum hold": WithMaxHold(2 * time.Second),
-		"with a short TTL":    WithTTL(10 * time.Second),
+		"with a maximum hold": WithMaxHold(4 * time.Second),
+		"with a short TTL":    WithTTL(15 * time.Second),
 	} {
 		bubble(t, "two instances run each job once and report nothing, "+name, func(t *testing.T) {
 			r := newRig(t)
@@ -160,6 +160,22 @@ func TestManyStartsTakeTurns(t *testing.T) {
 			ahead.starts.Wait()
 		})
 	}
+
+	bubble(t, "the hooks learn how long a start has queued", func(t *testing.T) {
+		r := newRig(t)
+		var waited atomic.Int64
+		c := r.on(failingList{r.mem, slowly}, Config{Hooks: Hooks{Refused: func(e Event) { waited.Store(int64(e.Waited)) }}})
+		var ahead burst
+		ahead.start(t.Context(), c, manyJobs)
+		r.sleepUntil(time.Second)
+
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		_, err := c.OncePerTick(ctx, "job", everyHour, works(0, nil), WithReopenOnCrash())
+		assert.ErrorIs(t, err, context.DeadlineExceeded)
+		ahead.requireRuns(t, manyJobs)
+		assert.EqualValues(t, 5*time.Second, waited.Load())
+	})
 
 	bubble(t, "a start whose tick is taken while it queues does not lock the name", func(t *testing.T) {
 		r := newRig(t)
@@ -259,6 +275,23 @@ func TestManyStartsWhileTheDatabaseFails(t *testing.T) {
 			require.ErrorIs(t, err, ErrUnavailable)
 		}
 	})
+
+	for wait, limit := range map[time.Duration]time.Duration{0: 140 * time.Second, 3 * time.Minute: 6 * time.Minute} {
+		bubble(t, "they give up in time if only the history hangs, with a wait of "+wait.String(), func(t *testing.T) {
+			r := newRig(t)
+			c := r.on(failingList{r.mem, func(string) error {
+				time.Sleep(8 * time.Second)
+				return downError(errDown)
+			}}, Config{})
+
+			var b burst
+			b.start(t.Context(), c, manyJobs, WithWait(wait))
+			b.starts.Wait()
+			assert.Less(t, r.at(), limit)
+			require.Len(t, b.errs, manyJobs)
+			assert.ErrorIs(t, b.errs[0], ErrUnavailable)
+		})
+	}
 
 	bubble(t, "the queue does not use up their wait for it", func(t *testing.T) {
 		r := newRig(t)
