@@ -14,6 +14,7 @@ import (
 const (
 	maxTurns    = 32          // more turns hide slow commits, but a start then waits for more reads under its name
 	maxTurnLock = time.Second // ends the turn of a start that is still waiting for its name or for readers
+	maxTurnWait = time.Minute // how often a start checks whether its queue is worth waiting in
 )
 
 // awaitTurn queues if this attempt needs a turn, and always sets s.endTurn. It returns an error if the start should not lock
@@ -29,25 +30,25 @@ func (s *tickStart) awaitTurn(ctx context.Context, o options, inLineUntil time.T
 	mustWait := len(turns) == maxTurns
 	for waiting := true; waiting; {
 		arrived := time.Now()
-		readsBefore := s.client.historyReads.Load()
+		balance := s.client.startBalance.Load()
 		timedOut := false
 		select {
 		case turns <- struct{}{}:
 			s.endTurn = sync.OnceFunc(func() { <-turns })
-		case <-time.After(time.Minute):
+		case <-time.After(maxTurnWait):
 			timedOut = true
 		case <-ctx.Done():
 		case <-cmp.Or(o.parent, ctx).Done():
 		case <-s.client.closing:
 		}
 
-		// A queue that moves must not use up the start's wait for a holder or for the database. If no read succeeds, the
-		// start goes on without a turn, or it would have to wait for the timeouts of all starts before it.
-		moving := s.client.historyReads.Load() > readsBefore
-		if moving {
+		// A healthy queue must not use up the start's wait for a holder or for the database. If most starts fail, this one
+		// goes on without a turn after maxTurnWait, instead of waiting for all their timeouts. So does one whose tick is ending.
+		healthy := s.client.startBalance.Load() >= balance
+		if healthy {
 			s.began = s.began.Add(time.Since(arrived))
 		}
-		waiting = timedOut && moving
+		waiting = timedOut && healthy && time.Now().Before(s.tick.Next)
 	}
 
 	if err := s.sleep(ctx, o, 0); err != nil || !mustWait {

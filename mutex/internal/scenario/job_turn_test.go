@@ -102,14 +102,6 @@ func TestManyStartsTakeTurns(t *testing.T) {
 		})
 	}
 
-	bubble(t, "the queue may last longer than a minute", func(t *testing.T) {
-		r := newRig(t)
-		var b burst
-		b.start(t.Context(), r.withSlowHistory(), 4*manyJobs, WithMaxHold(10*time.Second), WithWait(0))
-		b.requireRuns(t, 4*manyJobs)
-		assert.Greater(t, r.at(), time.Minute)
-	})
-
 	bubble(t, "the writers of RWLocks queue too", func(t *testing.T) {
 		r := newRig(t)
 		var b burst
@@ -160,6 +152,19 @@ func TestManyStartsTakeTurns(t *testing.T) {
 			ahead.starts.Wait()
 		})
 	}
+
+	bubble(t, "the queue may last longer than a minute, but a frequent job leaves it in time", func(t *testing.T) {
+		r := newRig(t)
+		c := r.withSlowHistory()
+		var b burst
+		b.start(t.Context(), c, 5*manyJobs, WithMaxHold(10*time.Second), WithWait(0))
+		r.sleepUntil(time.Second)
+
+		ran, err := c.OncePerTick(t.Context(), "job", multiplesOf(time.Minute), works(0, nil), WithReopenOnCrash())
+		assert.NoError(t, err)
+		assert.True(t, ran)
+		b.requireRuns(t, 5*manyJobs)
+	})
 
 	bubble(t, "the hooks learn how long a start has queued", func(t *testing.T) {
 		r := newRig(t)
@@ -229,11 +234,12 @@ func TestManyStartsTakeTurns(t *testing.T) {
 
 func TestStartsThatWaitForHoldersLeaveTheirTurns(t *testing.T) {
 	for name, test := range map[string]struct {
-		suffix string // of the names that are held
+		suffix string        // of the names that are held
+		delay  time.Duration // of another job
 		start  func(context.Context, *burst, *Client)
 	}{
-		"of the name": {"", func(ctx context.Context, b *burst, c *Client) { b.start(ctx, c, 2*turns, WithWait(time.Hour)) }},
-		"of a slot":   {"/reader 1", func(ctx context.Context, b *burst, c *Client) { b.startWriters(ctx, c, 2*turns) }},
+		"of the name": {"", 0, func(ctx context.Context, b *burst, c *Client) { b.start(ctx, c, 2*turns, WithWait(time.Hour)) }},
+		"of a slot":   {"/reader 1", time.Second, func(ctx context.Context, b *burst, c *Client) { b.startWriters(ctx, c, 2*turns) }},
 	} {
 		bubble(t, name, func(t *testing.T) {
 			r := newRig(t)
@@ -248,7 +254,7 @@ func TestStartsThatWaitForHoldersLeaveTheirTurns(t *testing.T) {
 			test.start(t.Context(), &b, c)
 			r.sleepUntil(11 * time.Second)
 			assert.True(t, startHourly(t, c, WithReopenOnCrash()))
-			assert.Less(t, r.at(), 13*time.Second)
+			assert.LessOrEqual(t, r.at(), 11*time.Second+test.delay)
 
 			for _, g := range held {
 				require.NoError(t, g.Unlock())
