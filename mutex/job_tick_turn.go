@@ -43,12 +43,12 @@ func (s *tickStart) awaitTurn(ctx context.Context, o options, inLineUntil time.T
 		}
 
 		// A healthy queue must not use up the start's wait for a holder or for the database. If most starts fail, this one
-		// goes on without a turn after maxTurnWait, instead of waiting for all their timeouts. So does one whose tick is ending.
+		// goes on without a turn after maxTurnWait, instead of waiting for all their timeouts.
 		healthy := s.client.startBalance.Load() >= balance
 		if healthy {
 			s.began = s.began.Add(time.Since(arrived))
 		}
-		waiting = timedOut && healthy && time.Now().Before(s.tick.Next)
+		waiting = timedOut && healthy
 	}
 
 	if err := s.sleep(ctx, o, 0); err != nil || !mustWait {

@@ -153,17 +153,23 @@ func TestManyStartsTakeTurns(t *testing.T) {
 		})
 	}
 
-	bubble(t, "the queue may last longer than a minute, but a frequent job leaves it in time", func(t *testing.T) {
+	bubble(t, "the queue may outlast a minute, a failed read and the next tick", func(t *testing.T) {
 		r := newRig(t)
-		c := r.withSlowHistory()
-		var b burst
-		b.start(t.Context(), c, 5*manyJobs, WithMaxHold(10*time.Second), WithWait(0))
-		r.sleepUntil(time.Second)
+		var reads atomic.Int32
+		c := r.on(failingList{r.mem, func(prefix string) error {
+			if reads.Add(1) == manyJobs {
+				return downError(errDown)
+			}
+			return slowly(prefix)
+		}}, Config{})
 
-		ran, err := c.OncePerTick(t.Context(), "job", multiplesOf(time.Minute), works(0, nil), WithReopenOnCrash())
-		assert.NoError(t, err)
-		assert.True(t, ran)
-		b.requireRuns(t, 5*manyJobs)
+		var b burst
+		b.each(4*manyJobs, func(name string) error {
+			_, err := c.OncePerTick(t.Context(), name, multiplesOf(time.Minute), b.work, WithReopenOnCrash(), WithMaxHold(10*time.Second))
+			return err
+		})
+		b.requireRuns(t, 4*manyJobs)
+		assert.Greater(t, r.at(), time.Minute)
 	})
 
 	bubble(t, "the hooks learn how long a start has queued", func(t *testing.T) {
