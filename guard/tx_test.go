@@ -78,6 +78,7 @@ func TestDoTxNamesTheCauseOfAFailure(t *testing.T) {
 
 			require.ErrorIs(t, err, test.is)
 			assert.NotErrorIs(t, err, test.isNot)
+			assert.NotErrorIs(t, err, ErrClosed)
 			assert.ErrorContains(t, err, test.says)
 			assert.NotEqual(t, progress.Unknown, progress.Of(err))
 			assert.Equal(t, test.step, last)

@@ -31,6 +31,17 @@ func slowly(string) error {
 	return nil
 }
 
+// withBriefOutage is like withSlowHistory, but the reads fail for a second after 15 s.
+func (r *rig) withBriefOutage() *Client {
+	return r.on(failingList{r.mem, func(string) error {
+		time.Sleep(slowRead)
+		if at := r.at(); at > 15*time.Second && at < 16*time.Second {
+			return downError(errDown)
+		}
+		return nil
+	}}, Config{})
+}
+
 // burst starts many hourly jobs with WithReopenOnCrash at once.
 type burst struct {
 	starts sync.WaitGroup
@@ -153,15 +164,9 @@ func TestManyStartsTakeTurns(t *testing.T) {
 		})
 	}
 
-	bubble(t, "the queue may outlast a minute, a failed read and the next tick", func(t *testing.T) {
+	bubble(t, "the queue may outlast a minute, a brief outage and the next tick", func(t *testing.T) {
 		r := newRig(t)
-		var reads atomic.Int32
-		c := r.on(failingList{r.mem, func(prefix string) error {
-			if reads.Add(1) == manyJobs {
-				return downError(errDown)
-			}
-			return slowly(prefix)
-		}}, Config{})
+		c := r.withBriefOutage()
 
 		var b burst
 		b.each(4*manyJobs, func(name string) error {
@@ -307,17 +312,8 @@ func TestManyStartsWhileTheDatabaseFails(t *testing.T) {
 
 	bubble(t, "the queue does not use up their wait for it", func(t *testing.T) {
 		r := newRig(t)
-		outage := r.start.Add(15 * time.Second)
-		c := r.on(failingList{r.mem, func(string) error {
-			time.Sleep(slowRead)
-			if since := time.Since(outage); since > 0 && since < time.Second {
-				return downError(errDown)
-			}
-			return nil
-		}}, Config{})
-
 		var b burst
-		b.start(t.Context(), c, manyJobs, WithWait(10*time.Second))
+		b.start(t.Context(), r.withBriefOutage(), manyJobs, WithWait(10*time.Second))
 		b.requireRuns(t, manyJobs)
 	})
 
