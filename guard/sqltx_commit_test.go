@@ -90,7 +90,7 @@ func TestCommitThatTimesOutInterruptsTheDriver(t *testing.T) {
 
 			synctest.Wait()
 			assert.Equal(t, late != nil, db.Stats().OpenConnections == 0, "a failed commit closes its connection at once")
-			tx.End(t.Context(), nil)
+			tx.End(t.Context())
 			assert.Zero(t, db.Stats().OpenConnections)
 		})
 	}

@@ -93,10 +93,7 @@ func TestDoTxDiscardsAReadOnlyConnection(t *testing.T) {
 }
 
 func testReadOnlyConnectionsOfPgx(t *testing.T, s *service) {
-	type database interface {
-		BeginTx(context.Context, pgx.TxOptions) (pgx.Tx, error)
-	}
-	doTx := func(t *testing.T, db database, statement string) error {
+	doTx := func(t *testing.T, db pgxDatabase, statement string) error {
 		return mutexpgx.DoTx(t.Context(), s.locks, db, "job", func(ctx context.Context, tx pgx.Tx) error {
 			_, err := tx.Exec(ctx, statement)
 			return err
@@ -104,10 +101,7 @@ func testReadOnlyConnectionsOfPgx(t *testing.T, s *service) {
 	}
 	const insert = "INSERT INTO events (n) VALUES (1)"
 
-	for kind, wrap := range map[string]func(*pgxpool.Pool) database{
-		"a pgx pool":         func(pool *pgxpool.Pool) database { return pool },
-		"a wrapped pgx pool": func(pool *pgxpool.Pool) database { return struct{ *pgxpool.Pool }{pool} },
-	} {
+	for kind, wrap := range pgxPools {
 		t.Run(kind+" replaces only a read-only connection", func(t *testing.T) {
 			pool, err := pgxpool.New(t.Context(), s.dsn)
 			require.NoError(t, err)

@@ -24,9 +24,10 @@ type transaction struct {
 	db      database
 	fn      func(context.Context, pgx.Tx) error
 
-	conn *pgxpool.Conn // nil unless db is a *pgxpool.Pool
-	tx   pgx.Tx
-	over bool // Commit was called, so End must not roll back, which a mock would reject
+	conn    *pgxpool.Conn // nil unless db is a *pgxpool.Pool
+	tx      pgx.Tx
+	over    bool // Commit was called, so End must not roll back, which a mock would reject
+	evicted bool // End must close the connection if it belongs to a pool
 }
 
 // levels maps isolation levels as pgx's own driver for database/sql does.
@@ -98,16 +99,30 @@ func (t *transaction) Commit(ctx context.Context) error {
 	return t.tx.Commit(ctx)
 }
 
-func (t *transaction) End(ctx context.Context, failure error) {
+func (t *transaction) Evict() { t.evicted = true }
+
+func (t *transaction) End(ctx context.Context) {
 	if !t.over {
-		_, fromWrappedPool := t.tx.(*pgxpool.Tx)
-		pooled := t.conn != nil || fromWrappedPool // any other connection belongs to the caller
-		if pooled && t.dialect.IsReadOnly(failure) {
-			_ = t.tx.Conn().Close(ctx) // before the rollback, which can return the connection to its pool
-		}
-		_ = t.tx.Rollback(ctx)
+		t.rollBack(ctx)
 	}
 	if t.conn != nil {
 		t.conn.Release()
 	}
+}
+
+// rollBack ends the transaction. It closes an evicted connection instead of waiting for its server, which may be silent.
+// A connection that is not from a pool stays open, because it belongs to the caller.
+func (t *transaction) rollBack(ctx context.Context) {
+	_, fromWrappedPool := t.tx.(*pgxpool.Tx)
+	switch {
+	case t.evicted && t.conn != nil:
+		_ = t.conn.Conn().Close(ctx)
+	case t.evicted && fromWrappedPool:
+		// If the function has ended the transaction, the connection may already have its next borrower. So leave it to pgx,
+		// which closes the connection after a failed rollback, but only if the transaction was still open.
+		canceled, cancel := context.WithCancel(ctx)
+		cancel()
+		ctx = canceled
+	}
+	_ = t.tx.Rollback(ctx)
 }
