@@ -29,8 +29,8 @@ type Rules struct {
 	// full server. It may be nil.
 	Outage func(error) bool
 
-	// ReadOnly reports whether an error of the store's driver means that the server takes no writes. If it is nil, only
-	// the SQLSTATE counts.
+	// ReadOnly reports whether an error of the store's driver or of its fence suggests that the server takes no writes. If it
+	// is nil, only the SQLSTATE counts.
 	ReadOnly func(error) bool
 
 	// Admit is the first step on the connection of a transaction, unless it is nil. It may delay or refuse the transaction,
@@ -104,7 +104,7 @@ func (d Rules) Refused(commit error) bool {
 	return hasSQLState(commit, postgresRefusals...) || refusedByOtherDriver(commit)
 }
 
-// IsReadOnly reports whether err is the refusal of a write by a read-only server, such as a former primary. err may be nil.
+// IsReadOnly reports whether err suggests that the server is read-only, as a former primary is. err may be nil.
 func (d Rules) IsReadOnly(err error) bool {
 	if d.ReadOnly != nil {
 		return d.ReadOnly(err)
