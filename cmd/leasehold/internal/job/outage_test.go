@@ -179,9 +179,7 @@ func TestWaitAtTheEndHasLimits(t *testing.T) {
 		"an earlier signal":    {func(r *rig) { r.signalAfter(1500*time.Millisecond, syscall.SIGTERM) }, 3, noWait},
 		"^C in a terminal":     {func(*rig) {}, 130, noWait},
 		"a plain lock":         {func(r *rig) { r.Schedule, r.SkipsIfHeld, r.Wait = nil, false, -1 }, 3, noWait},
-		"an enclosing run": {func(r *rig) {
-			r.Environ = func() []string { return []string{heldVar + "=web1/aaaaaaaaaaaaaaaa"} }
-		}, 3, noWait},
+		"an enclosing run":     {(*rig).nest, 3, noWait},
 	} {
 		withRig(t, name, func(t *testing.T, r *rig) {
 			r.scheduleAt("@hourly")

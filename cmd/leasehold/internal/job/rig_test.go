@@ -69,6 +69,11 @@ func (r *rig) signalAfter(d time.Duration, sig syscall.Signal) {
 	time.AfterFunc(d, func() { r.signals <- sig })
 }
 
+// nest puts the job inside another run.
+func (r *rig) nest() {
+	r.Environ = func() []string { return []string{heldVar + "=web1/aaaaaaaaaaaaaaaa"} }
+}
+
 // hold gives the lock to another owner.
 func (r *rig) hold(owner string, ttl time.Duration) {
 	_, err := r.rows.Acquire(r.t.Context(), store.Claim{Name: r.Name, Owner: owner, TTL: ttl})

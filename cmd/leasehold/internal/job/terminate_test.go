@@ -118,11 +118,82 @@ func TestLaterRequestSendsNoSIGTERM(t *testing.T) {
 
 func TestNestedRunLeavesTheFirstSIGTERMToTheEnclosingRun(t *testing.T) {
 	withRig(t, "after SIGINT has ended both commands", func(t *testing.T, r *rig) {
-		r.Environ = func() []string { return []string{heldVar + "=web1/aaaaaaaaaaaaaaaa"} }
+		r.nest()
 		r.signalAfter(time.Second, syscall.SIGINT)
 		r.signalAfter(time.Second+reactionTime+2*lookInterval, syscall.SIGTERM)
 		child := newStubborn()
 		require.Error(t, r.runWith(&fakeProcess{runs: time.Hour}, child))
 		assert.Equal(t, 1, child.terms)
 	})
+}
+
+func TestOutageSendsOneSIGTERMUnderNestedRuns(t *testing.T) {
+	// The run's own SIGTERM comes after 18.5 s.
+	const early, late = 18 * time.Second, 19 * time.Second
+	for name, test := range map[string]struct {
+		nested  bool
+		signals []time.Duration
+		want    int
+	}{
+		"the enclosing run is first":                   {true, []time.Duration{early}, 1},
+		"the nested run is first":                      {true, []time.Duration{late}, 1},
+		"a further request is forwarded":               {true, []time.Duration{late, late + time.Second}, 2},
+		"also if the enclosing run was first":          {true, []time.Duration{early, late}, 2},
+		"a run that is not nested forwards any signal": {false, []time.Duration{late}, 2},
+	} {
+		withRig(t, name, func(t *testing.T, r *rig) {
+			if test.nested {
+				r.nest()
+			}
+			losses["an outage"](r)
+			for _, at := range test.signals {
+				r.signalAfter(at, syscall.SIGTERM)
+			}
+
+			command := newStubborn()
+			require.ErrorIs(t, r.runWith(command), ErrLost)
+			assert.Equal(t, test.want, command.terms)
+			assert.Equal(t, syscall.SIGKILL, command.by)
+			assert.Less(t, r.took, 27*time.Second)
+		})
+	}
+
+	withRig(t, "other signals are still forwarded", func(t *testing.T, r *rig) {
+		r.nest()
+		losses["an outage"](r)
+		r.signalAfter(late, syscall.SIGINT)
+		cleanup := &fakeProcess{runs: time.Hour, trap: true}
+		require.ErrorIs(t, r.runWith(newStubborn(), cleanup), ErrLost)
+		assert.Equal(t, syscall.SIGINT, cleanup.by)
+	})
+}
+
+func TestNestedRunForwardsSIGTERMAfterItsOwnForAnyOtherReason(t *testing.T) {
+	withRig(t, "to a daemon that the end of the leftovers has spared", func(t *testing.T, r *rig) {
+		r.nest()
+		r.signalAfter(finishTime+time.Second, syscall.SIGTERM)
+		daemon := newDaemon()
+		_ = r.runWith(&fakeProcess{}, newStubborn(), daemon)
+		assert.Equal(t, syscall.SIGTERM, daemon.by)
+	})
+
+	withRig(t, "to that daemon even in an outage", func(t *testing.T, r *rig) {
+		r.nest()
+		losses["an outage"](r)
+		r.signalAfter(19*time.Second, syscall.SIGTERM)
+		daemon := newDaemon()
+		_ = r.runWith(&fakeProcess{runs: 12 * time.Second}, newStubborn(), daemon)
+		assert.Equal(t, syscall.SIGTERM, daemon.by)
+	})
+
+	for _, reason := range []string{"--max-hold", "a break"} {
+		withRig(t, "to a step that has started after "+reason, func(t *testing.T, r *rig) {
+			r.nest()
+			stops[reason](r)
+			r.signalAfter(17*time.Second, syscall.SIGTERM)
+			step := &fakeProcess{runs: time.Hour, trap: true}
+			_ = r.runWith(newStubborn(), step)
+			assert.Equal(t, syscall.SIGTERM, step.by)
+		})
+	}
 }
