@@ -1,6 +1,7 @@
 package mysql_test
 
 import (
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -76,4 +77,25 @@ func TestSessionSurvivesChangesOfItsTables(t *testing.T) {
 	require.Error(t, err)
 	require.NoError(t, s.EnsureSchema(t.Context()))
 	h.cycle(s)
+}
+
+func TestDiagnoseTriesTheLocksIfNoPreparedStatementIsLeft(t *testing.T) {
+	t.Parallel()
+	h := homeOn(t, mysqltest.Start(t, "--max-prepared-stmt-count=0"))
+	user, address := h.user("")
+	problems := func(list []store.Finding) []store.Finding {
+		return slices.DeleteFunc(list, func(f store.Finding) bool { return !f.Problem })
+	}
+
+	s := h.openAt(address, mysql.Config{})
+	permissions := finding(t, s, "permissions")
+	require.Contains(t, permissions.Found, "not checked")
+	require.Contains(t, permissions.Found, "max_prepared_stmt_count")
+	require.Empty(t, permissions.Remedy)
+	require.Empty(t, problems(s.Diagnose(t.Context())))
+
+	h.ask("REVOKE INSERT ON leasehold_leases FROM " + user)
+	found := problems(h.openAt(address, mysql.Config{}).Diagnose(t.Context()))
+	require.NotEmpty(t, found, "the trial notices a missing privilege")
+	require.Contains(t, found[0].Found, "INSERT")
 }
