@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"io"
 	"net/http"
 	"os"
@@ -17,30 +16,36 @@ import (
 	"github.com/aaravsoft/leasehold/store"
 )
 
-func TestServeRespondsOnlyToLocalNames(t *testing.T) {
-	t.Parallel()
+// startServe serves a store with the lock "nightly" until the test ends, and returns the server's address.
+func startServe(t *testing.T) (listening string, env []string) {
 	st, env := benchStore(t)
 	_, err := st.Acquire(t.Context(), store.Claim{Name: "nightly", Owner: "web1/1", TTL: time.Hour})
 	require.NoError(t, err)
 	read, write, err := os.Pipe()
 	require.NoError(t, err)
 	defer read.Close()
-	ctx, interrupt := context.WithCancel(t.Context())
-	defer interrupt()
+
 	ended := make(chan int, 1)
 	go func() {
 		defer write.Close()
-		ended <- run(ctx, []string{"serve", "--listen", "127.0.0.1:0"}, env, os.Stdin, write, os.Stderr)
+		ended <- run(t.Context(), []string{"serve", "--listen", "127.0.0.1:0"}, env, os.Stdin, write, os.Stderr)
 	}()
+	t.Cleanup(func() { assert.Zero(t, <-ended) })
+
 	line, err := bufio.NewReader(read).ReadString('\n')
 	require.NoError(t, err)
-	listening := regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(line)
+	return regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(line), env
+}
+
+func TestServeRespondsOnlyToLocalNames(t *testing.T) {
+	t.Parallel()
+	listening, env := startServe(t)
 
 	for host, allowed := range map[string]bool{
 		listening: true, "LOCALHOST": true, "[::1]:9000": true,
 		"other.example": false, "localhost.example:7420": false, "127.0.0.1.example": false,
 	} {
-		request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+listening, nil)
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+listening, nil)
 		require.NoError(t, err)
 		request.Host = host
 		response, err := http.DefaultClient.Do(request)
@@ -56,6 +61,23 @@ func TestServeRespondsOnlyToLocalNames(t *testing.T) {
 		assert.Equal(t, want, code, listen)
 		assert.Contains(t, errs, "--listen")
 	}
-	interrupt()
-	assert.Zero(t, <-ended)
+}
+
+func TestServeCompressesIfTheClientAcceptsIt(t *testing.T) {
+	t.Parallel()
+	listening, _ := startServe(t)
+
+	for _, acceptsGzip := range []bool{true, false} {
+		transport := &http.Transport{DisableCompression: !acceptsGzip, DisableKeepAlives: true}
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+listening, nil)
+		require.NoError(t, err)
+		response, err := transport.RoundTrip(request)
+		require.NoError(t, err)
+		body, err := io.ReadAll(response.Body)
+		response.Body.Close()
+		require.NoError(t, err)
+
+		assert.Equal(t, acceptsGzip, response.Uncompressed)
+		assert.Contains(t, string(body), "nightly")
+	}
 }
