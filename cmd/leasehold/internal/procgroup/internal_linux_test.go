@@ -70,6 +70,12 @@ func TestOnlyOrphansOfTheCommandCount(t *testing.T) {
 		test.orphan.parent = os.Getpid()
 		assert.Equal(t, test.counts, tr.lostParent(test.orphan, began), name)
 	}
+
+	orphan := process{parent: os.Getpid(), group: fresh, session: fresh, started: began}
+	assert.False(t, new(tree).lostParent(orphan, began), "a living supervisor adopts the command's orphans itself")
+
+	orphan.parent = helper
+	assert.False(t, tr.lostParent(orphan, began), "the child of a helper is no orphan")
 }
 
 // The test stands for the CLI, and its children for the supervisor and the orphans.

@@ -10,12 +10,12 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"runtime"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
 	"github.com/aaravsoft/leasehold/cmd/leasehold/internal/procgroup"
@@ -59,7 +59,7 @@ type report struct {
 	At     time.Duration       `json:"at,omitempty"` // boot clock
 	Left   []procgroup.Process `json:"left,omitempty"`
 	Yes    bool                `json:"yes,omitempty"`
-	Counts [3]int              `json:"counts,omitzero"` // children, descriptors, goroutines
+	Counts [2]int              `json:"counts,omitzero"` // children, descriptors
 }
 
 type toolSide struct {
@@ -145,6 +145,8 @@ func (s *toolSide) obey(o order) (r report) {
 		err = s.cycles(o)
 	case "count":
 		r.Counts = counts()
+	case "find goroutines":
+		err = goleak.Find()
 	default:
 		err = fmt.Errorf("unknown order %q", o.Do)
 	}
@@ -215,7 +217,7 @@ func (s *toolSide) cycles(o order) error {
 	return nil
 }
 
-func counts() [3]int {
+func counts() [2]int {
 	children := 0
 	for _, p := range processes() {
 		if p.parent == os.Getpid() {
@@ -223,5 +225,5 @@ func counts() [3]int {
 		}
 	}
 	descriptors, _ := os.ReadDir("/proc/self/fd")
-	return [3]int{children, len(descriptors), runtime.NumGoroutine()}
+	return [2]int{children, len(descriptors)}
 }
