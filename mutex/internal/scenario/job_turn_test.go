@@ -31,11 +31,11 @@ func slowly(string) error {
 	return nil
 }
 
-// withBriefOutage is like withSlowHistory, but the reads fail for a second after 15 s.
-func (r *rig) withBriefOutage() *Client {
+// withBriefOutage is like withSlowHistory, but the reads fail for a second after the given time.
+func (r *rig) withBriefOutage(begins time.Duration) *Client {
 	return r.on(failingList{r.mem, func(string) error {
 		time.Sleep(slowRead)
-		if at := r.at(); at > 15*time.Second && at < 16*time.Second {
+		if at := r.at(); at > begins && at < begins+time.Second {
 			return downError(errDown)
 		}
 		return nil
@@ -164,18 +164,25 @@ func TestManyStartsTakeTurns(t *testing.T) {
 		})
 	}
 
-	bubble(t, "the queue may outlast a minute, a brief outage and the next tick", func(t *testing.T) {
-		r := newRig(t)
-		c := r.withBriefOutage()
+	// After each minute, a start stays in its queue only if that queue is healthy. It is healthy if the client's starts have had
+	// at least as many successful reads as failed attempts during that whole minute, even if the latest attempts have failed.
+	for name, begins := range map[string]time.Duration{
+		"early in that minute":      15 * time.Second,
+		"at the end of that minute": 59500 * time.Millisecond,
+	} {
+		bubble(t, "the queue may outlast a minute, the next tick and a brief outage "+name, func(t *testing.T) {
+			r := newRig(t)
+			c := r.withBriefOutage(begins)
 
-		var b burst
-		b.each(4*manyJobs, func(name string) error {
-			_, err := c.OncePerTick(t.Context(), name, multiplesOf(time.Minute), b.work, WithReopenOnCrash(), WithMaxHold(10*time.Second))
-			return err
+			var b burst
+			b.each(4*manyJobs, func(name string) error {
+				_, err := c.OncePerTick(t.Context(), name, multiplesOf(time.Minute), b.work, WithReopenOnCrash(), WithMaxHold(10*time.Second))
+				return err
+			})
+			b.requireRuns(t, 4*manyJobs)
+			assert.Greater(t, r.at(), time.Minute)
 		})
-		b.requireRuns(t, 4*manyJobs)
-		assert.Greater(t, r.at(), time.Minute)
-	})
+	}
 
 	bubble(t, "the hooks learn how long a start has queued", func(t *testing.T) {
 		r := newRig(t)
@@ -313,7 +320,7 @@ func TestManyStartsWhileTheDatabaseFails(t *testing.T) {
 	bubble(t, "the queue does not use up their wait for it", func(t *testing.T) {
 		r := newRig(t)
 		var b burst
-		b.start(t.Context(), r.withBriefOutage(), manyJobs, WithWait(10*time.Second))
+		b.start(t.Context(), r.withBriefOutage(15*time.Second), manyJobs, WithWait(10*time.Second))
 		b.requireRuns(t, manyJobs)
 	})
 
