@@ -206,20 +206,33 @@ func TestDoTxThatOnlyReadsLeavesAFormerPrimary(t *testing.T) {
 	})
 }
 
+// expireInTx makes a row expire, as a jump of the server's clock does. It uses the transaction that fences the row, because the
+// store's sweep could otherwise delete the row before the fence.
+func expireInTx(ctx context.Context, tx *sql.Tx, g *mutex.Guard) error {
+	_, err := tx.ExecContext(ctx, fmt.Sprintf(expireRow, g.Name()))
+	return err
+}
+
 func TestDoTxAcceptsAnExpiredRowOnAWritableServer(t *testing.T) {
 	t.Parallel()
 	s := startService(t, "mysql")
-	expire := func(t *testing.T, g *mutex.Guard) { // as a jump of the server's clock does
-		_, err := s.db.ExecContext(t.Context(), fmt.Sprintf(expireRow, g.Name()))
-		require.NoError(t, err)
-	}
+	futureDSN := withParameters(s.dsn, futureTimestamp)
 
 	for _, names := range []int{1, 5} {
 		t.Run(fmt.Sprintf("one of %d rows has expired", names), func(t *testing.T) {
 			all := lockAll(t, s.locks, customers(names))
-			expire(t, all[names/2])
+			before := s.events(t)
+			require.NoError(t, all[0].DoTx(s.db, func(ctx context.Context, tx *sql.Tx) error {
+				require.NoError(t, expireInTx(ctx, tx, all[names/2]))
+				return appendEvent(ctx, tx)
+			}))
+			assert.Equal(t, before+1, s.events(t))
+		})
+
+		t.Run(fmt.Sprintf("%d rows look expired to a session with a future timestamp", names), func(t *testing.T) {
+			all := lockAll(t, s.locks, customers(names))
 			for _, settings := range sessionSettings("mysql") {
-				db := s.connect(t, withParameters(s.dsn, settings))
+				db := s.connect(t, withParameters(futureDSN, settings))
 				before := s.events(t)
 				require.NoError(t, s.locks.DoTx(all.Context(), db, all[0].Name(), appendEvent, mutex.WithJoin()), settings)
 				assert.Equal(t, before+1, s.events(t), settings)
@@ -229,27 +242,18 @@ func TestDoTxAcceptsAnExpiredRowOnAWritableServer(t *testing.T) {
 		})
 	}
 
-	t.Run("the session has a future timestamp", func(t *testing.T) {
-		db := s.connect(t, withParameters(s.dsn, futureTimestamp))
-		require.NoError(t, s.locks.DoTx(t.Context(), db, "invoice", appendEvent))
-	})
-
 	t.Run("the row stays locked until the commit", func(t *testing.T) {
 		fenced := false
 		locks := s.withAfterFence(t, func(_ *sql.Tx, name string) {
 			fenced = true
 			assert.NotContains(t, s.unlockedRows(t), name)
 		})
-		all := lockAll(t, locks, []string{"order"})
-		expire(t, all[0])
-		require.NoError(t, all[0].DoTx(s.db, appendEvent))
+		require.NoError(t, locks.DoTx(t.Context(), s.connect(t, futureDSN), "order", appendEvent))
 		assert.True(t, fenced)
 	})
 
 	t.Run("a transaction that has ended is still refused", func(t *testing.T) {
-		all := lockAll(t, s.locks, []string{"payment"})
-		expire(t, all[0])
-		err := all[0].DoTx(s.db, func(ctx context.Context, tx *sql.Tx) error {
+		err := s.locks.DoTx(t.Context(), s.connect(t, futureDSN), "payment", func(ctx context.Context, tx *sql.Tx) error {
 			_, err := tx.ExecContext(ctx, "ROLLBACK")
 			return err
 		})
@@ -265,8 +269,11 @@ func TestFenceAsksForReadOnlyOnlyAfterAnExpiredRow(t *testing.T) {
 	require.NoError(t, pool.PingContext(t.Context()))
 
 	// send returns the requests between the function and the end of the transaction, and the variables in them.
-	send := func(t *testing.T, g *mutex.Guard, want error) (requests, variables []string) {
-		err := g.DoTx(pool.DB, func(context.Context, *sql.Tx) error {
+	send := func(t *testing.T, g *mutex.Guard, want error, expired ...*mutex.Guard) (requests, variables []string) {
+		err := g.DoTx(pool.DB, func(ctx context.Context, tx *sql.Tx) error {
+			for _, g := range expired {
+				require.NoError(t, expireInTx(ctx, tx, g))
+			}
 			pool.takeRequests()
 			return nil
 		})
@@ -298,9 +305,7 @@ func TestFenceAsksForReadOnlyOnlyAfterAnExpiredRow(t *testing.T) {
 			_ = all.Unlock()
 
 			all = lockAll(t, s.locks, customers(names))
-			_, err := s.db.ExecContext(t.Context(), fmt.Sprintf(expireRow, all[names/2].Name()))
-			require.NoError(t, err)
-			requests, variables = send(t, all[0], nil)
+			requests, variables = send(t, all[0], nil, all[names/2])
 			assert.Len(t, requests, 5, "two locking reads, one savepoint that is set and released, and the question")
 			assert.Contains(t, variables, "@@global.read_only")
 		})
