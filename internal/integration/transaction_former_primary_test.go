@@ -24,6 +24,7 @@ import (
 // routedPool is an application's pool that records its requests. It connects through a name that can move to another server.
 type routedPool struct {
 	*sql.DB
+	breaksAt string // if it is set, a connection breaks at a request that contains this text
 
 	mu       sync.Mutex
 	address  string
@@ -76,6 +77,10 @@ type recordingConn struct {
 }
 
 func (c recordingConn) Write(packet []byte) (int, error) {
+	if c.pool.breaksAt != "" && strings.Contains(string(packet), c.pool.breaksAt) {
+		_ = c.Close()
+	}
+
 	const header = 5 // the length, the sequence number and the command
 	c.pool.mu.Lock()
 	c.pool.requests = append(c.pool.requests, string(packet[min(len(packet), header):]))
@@ -252,6 +257,14 @@ func TestDoTxAcceptsAnExpiredRowOnAWritableServer(t *testing.T) {
 		assert.True(t, fenced)
 	})
 
+	t.Run("a failed check of read_only is an outage", func(t *testing.T) {
+		pool := newRoutedPool(t, futureDSN)
+		pool.breaksAt = "read_only"
+		before := s.events(t)
+		require.ErrorIs(t, s.locks.DoTx(t.Context(), pool.DB, "refund", appendEvent), mutex.ErrUnavailable)
+		assert.Equal(t, before, s.events(t))
+	})
+
 	t.Run("a transaction that has ended is still refused", func(t *testing.T) {
 		err := s.locks.DoTx(t.Context(), s.connect(t, futureDSN), "payment", func(ctx context.Context, tx *sql.Tx) error {
 			_, err := tx.ExecContext(ctx, "ROLLBACK")
@@ -310,6 +323,20 @@ func TestFenceAsksForReadOnlyOnlyAfterAnExpiredRow(t *testing.T) {
 			assert.Contains(t, variables, "@@global.read_only")
 		})
 	}
+
+	t.Run("only DoTx looks for a missing row twice", func(t *testing.T) {
+		g := lockAll(t, s.locks, []string{"order"})[0]
+		s.takeAway(t, g)
+
+		tx := begin(t, pool.DB, sql.LevelReadCommitted)
+		pool.takeRequests()
+		require.ErrorIs(t, g.Fence(t.Context(), tx), mutex.ErrLost)
+		assert.Len(t, pool.takeRequests(), 3, "the locking read, and a savepoint that is set and released")
+		require.NoError(t, tx.Rollback())
+
+		requests, _ := send(t, g, mutex.ErrLost)
+		assert.Len(t, requests, 4)
+	})
 }
 
 func TestDoTxNeedsOnlySelectOnTheLockTable(t *testing.T) {

@@ -197,3 +197,14 @@ func TestNestedRunForwardsSIGTERMAfterItsOwnForAnyOtherReason(t *testing.T) {
 		})
 	}
 }
+
+func TestFirstRequestToExitStartsTheGracePeriod(t *testing.T) {
+	for _, first := range []syscall.Signal{syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM} {
+		withRig(t, signalName(first), func(t *testing.T, r *rig) {
+			r.signalAfter(time.Second, first)
+			r.signalAfter(5*time.Second, syscall.SIGTERM)
+			require.Error(t, r.runWith(newStubborn()))
+			assert.Equal(t, time.Second+r.Grace, r.took)
+		})
+	}
+}
