@@ -1,0 +1,25 @@
+package mysql
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
+	"github.com/aaravsoft/leasehold/store"
+)
+
+func TestInvisibleGrantSuggestsAFormerPrimaryInEveryCluster(t *testing.T) {
+	for c, cause := range map[cluster]string{
+		onePrimary:       "former primary",
+		galera:           "wsrep_sync_wait=1",
+		severalPrimaries: "group_replication_consistency='BEFORE'",
+	} {
+		for _, beganAfterGrant := range []bool{true, false} {
+			err := new(Store).notVisible(c, "job", &dialect.Notes{BeganAfterGrant: beganAfterGrant})
+			assert.ErrorIs(t, err, store.ErrInvalid)
+			assert.ErrorContains(t, err, cause)
+			assert.True(t, isReadOnly(err), "DoTx must close its connection after: %v", err)
+		}
+	}
+}
