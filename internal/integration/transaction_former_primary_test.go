@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"net"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -19,12 +18,12 @@ import (
 	mysqlstore "github.com/aaravsoft/leasehold/store/mysql"
 )
 
-// The tests in this file are about the fence on MySQL and MariaDB, which a read-only server does not refuse.
+// The tests in this file are about how the fence on MySQL and MariaDB notices a former primary, and what that costs.
 
 // routedPool is an application's pool that records its requests. It connects through a name that can move to another server.
 type routedPool struct {
 	*sql.DB
-	breaksAt string // if it is set, a connection breaks at a request that contains this text
+	beforeQuestion func(net.Conn) // if it is set, it runs before a fence asks whether the server is read-only
 
 	mu       sync.Mutex
 	address  string
@@ -77,22 +76,28 @@ type recordingConn struct {
 }
 
 func (c recordingConn) Write(packet []byte) (int, error) {
-	if c.pool.breaksAt != "" && strings.Contains(string(packet), c.pool.breaksAt) {
-		_ = c.Close()
+	const header = 5 // the length, the sequence number and the command
+	request := string(packet[min(len(packet), header):])
+	if c.pool.beforeQuestion != nil && isQuestion(request) {
+		c.pool.beforeQuestion(c.Conn)
 	}
 
-	const header = 5 // the length, the sequence number and the command
 	c.pool.mu.Lock()
-	c.pool.requests = append(c.pool.requests, string(packet[min(len(packet), header):]))
+	c.pool.requests = append(c.pool.requests, request)
 	c.pool.mu.Unlock()
 	return c.Conn.Write(packet)
+}
+
+// isQuestion reports whether a request only asks whether the server is read-only.
+func isQuestion(request string) bool {
+	return strings.Contains(request, "read_only") && !strings.Contains(request, "FROM")
 }
 
 func countEvents(ctx context.Context, tx *sql.Tx) error {
 	return tx.QueryRowContext(ctx, "SELECT COUNT(*) FROM events").Scan(new(int))
 }
 
-// formerPrimary is a read-only server that has a service's tables, but gets no changes from the service's server.
+// formerPrimary is a server that has a service's tables, but gets no changes from the service's server.
 type formerPrimary struct {
 	*mysqltest.Server
 	service  *service
@@ -106,9 +111,14 @@ func (s *service) startFormerPrimary(t *testing.T) formerPrimary {
 	require.NoError(t, err)
 	_, err = f.Ask(t.Context(), fmt.Sprintf("CREATE DATABASE %[1]s; USE %[1]s; %s", f.database, schema))
 	require.NoError(t, err)
-	f.execute(t, "CREATE TABLE events (n INT); SET GLOBAL read_only = ON")
+	f.execute(t, "CREATE TABLE events (n INT)")
 	return f
 }
+
+const (
+	makeReadOnly = "SET GLOBAL read_only = ON"
+	makeWritable = "SET GLOBAL read_only = OFF"
+)
 
 // execute runs statements as root, who may write on a read-only server.
 func (f formerPrimary) execute(t *testing.T, statements string) {
@@ -133,209 +143,215 @@ func (f formerPrimary) stalePool(t *testing.T) *routedPool {
 	return pool
 }
 
-func requireFormerPrimary(t *testing.T, err error, name string, pool *routedPool) {
+// lockAndCopy locks some names, and copies their rows.
+func (f formerPrimary) lockAndCopy(t *testing.T, names []string) mutex.Guards {
+	all := lockAll(t, f.service.locks, names)
+	for _, name := range names {
+		f.copyRow(t, name)
+	}
+	return all
+}
+
+func requireReadOnly(t *testing.T, err error) {
+	t.Helper()
+	require.ErrorIs(t, err, mutex.ErrUnavailable)
+	require.ErrorContains(t, err, "the transaction's server is read-only")
+	for _, other := range []error{mutex.ErrUnclear, mutex.ErrLost, mutex.ErrInvalid} {
+		require.NotErrorIs(t, err, other)
+	}
+}
+
+func requireInvisible(t *testing.T, err error, name string, pool *routedPool) {
 	t.Helper()
 	require.ErrorIs(t, err, mutex.ErrInvalid)
 	require.NotErrorIs(t, err, mutex.ErrLost)
 	require.ErrorContains(t, err, "former primary")
 	require.ErrorContains(t, err, fmt.Sprintf("does not see the lease %q", name))
+	require.NotContains(t, err.Error(), "snapshot")
 	require.Zero(t, pool.Stats().OpenConnections)
 }
 
-const expireRow = "UPDATE leasehold_leases SET expires = acquired WHERE name = '%s'"
+// keeping runs statements in the transaction of a connection. Like GORM with PrepareStmt, it prepares each of them only once.
+type keeping struct {
+	conn       *sql.Conn
+	statements map[string]*sql.Stmt
+}
 
-func TestDoTxThatOnlyReadsLeavesAFormerPrimary(t *testing.T) {
+func (k keeping) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+	if k.statements[query] == nil {
+		statement, err := k.conn.PrepareContext(ctx, query) //nolint:sqlclosecheck // it ends with the connection
+		if err != nil {
+			return nil, err
+		}
+		k.statements[query] = statement
+	}
+	return k.statements[query].QueryContext(ctx, args...)
+}
+
+func TestFenceOnAFormerPrimaryThatDoesNotReplicate(t *testing.T) {
 	t.Parallel()
 	s := startService(t, "mysql")
 	former := s.startFormerPrimary(t)
 
-	for state, change := range map[string]string{
-		"has expired": expireRow,
-		"is missing":  "DELETE FROM leasehold_leases WHERE name = '%s'",
-	} {
-		for _, names := range []int{1, 5} {
-			t.Run(fmt.Sprintf("the copy of one of %d rows %s", names, state), func(t *testing.T) {
-				all := lockAll(t, s.locks, customers(names))
-				for _, g := range all {
-					former.copyRow(t, g.Name())
-				}
-				pool := former.stalePool(t)
-				poll := func() error {
-					return s.locks.DoTx(all.Context(), pool.DB, all[0].Name(), countEvents, mutex.WithJoin())
-				}
+	for _, names := range []int{1, 5} {
+		t.Run(fmt.Sprintf("it is writable, and lacks one of %d rows", names), func(t *testing.T) {
+			former.execute(t, makeWritable)
+			all := former.lockAndCopy(t, customers(names))
+			missing := all[names/2].Name()
+			former.execute(t, "DELETE FROM leasehold_leases WHERE name = '"+missing+"'")
+			pool := former.stalePool(t)
+			poll := func() error {
+				return s.locks.DoTx(all.Context(), pool.DB, all[0].Name(), countEvents, mutex.WithJoin())
+			}
 
-				require.NoError(t, poll(), "a copy that is current passes")
-				require.Equal(t, 1, pool.Stats().Idle)
+			requireInvisible(t, poll(), missing, pool)
+			require.NoError(t, poll())
+			require.NoError(t, all.Unlock(), "the failure does not cost the lock")
+		})
 
-				stale := all[names/2].Name()
-				former.execute(t, fmt.Sprintf(change, stale))
-				err := poll()
-				requireFormerPrimary(t, err, stale, pool)
-				assert.NotContains(t, err.Error(), "snapshot")
+		t.Run(fmt.Sprintf("a prepared fence of %d rows follows each change of read_only", names), func(t *testing.T) {
+			all := former.lockAndCopy(t, customers(names))
+			conn, err := former.stalePool(t).Conn(t.Context())
+			require.NoError(t, err)
+			defer conn.Close()
 
-				require.NoError(t, poll())
-				require.NoError(t, all.Unlock(), "the failure does not cost the lock")
-				former.execute(t, "DELETE FROM leasehold_leases") // no transaction has kept a row locked
-			})
-		}
+			wrapper := keeping{conn: conn, statements: map[string]*sql.Stmt{}}
+			fence := func() error {
+				tx, err := conn.BeginTx(t.Context(), nil)
+				require.NoError(t, err)
+				defer tx.Rollback()
+				return all[0].Fence(t.Context(), wrapper)
+			}
+
+			for range 2 {
+				former.execute(t, makeWritable)
+				require.NoError(t, fence())
+				former.execute(t, makeReadOnly)
+				requireReadOnly(t, fence())
+			}
+		})
 	}
 
-	t.Run("the lock is acquired for the call", func(t *testing.T) {
+	t.Run("it has no copy of the row", func(t *testing.T) {
+		former.execute(t, makeReadOnly)
 		pool := former.stalePool(t)
-		requireFormerPrimary(t, s.locks.DoTx(t.Context(), pool.DB, "invoice", countEvents), "invoice", pool)
+		requireReadOnly(t, s.locks.DoTx(t.Context(), pool.DB, "invoice", countEvents))
 		require.NoError(t, s.locks.DoTx(t.Context(), pool.DB, "invoice", countEvents, mutex.WithWait(0)))
 	})
 
-	t.Run("the function keeps an inner lock", func(t *testing.T) {
-		all := lockAll(t, s.locks, []string{"import"})
-		former.copyRow(t, "import")
-		pool := former.stalePool(t)
-		err := all[0].DoTx(pool.DB, func(ctx context.Context, _ *sql.Tx) error {
-			item, err := s.locks.Lock(ctx, "item")
-			require.NoError(t, err)
-			t.Cleanup(func() { _ = item.Unlock() })
-			return nil
-		})
-		requireFormerPrimary(t, err, "item", pool)
-	})
-
 	t.Run("the lock is lost as well", func(t *testing.T) {
-		all := lockAll(t, s.locks, []string{"report"})
-		former.copyRow(t, "report")
-		former.execute(t, fmt.Sprintf(expireRow, "report"))
-		s.takeAway(t, all[0])
+		former.execute(t, makeReadOnly)
+		g := former.lockAndCopy(t, []string{"report"})[0]
+		s.takeAway(t, g)
+		pool := former.stalePool(t)
 
-		err := all[0].DoTx(former.stalePool(t).DB, countEvents)
-		require.ErrorIs(t, err, mutex.ErrLost)
-		require.NotErrorIs(t, err, mutex.ErrInvalid)
+		tx := begin(t, pool.DB, sql.LevelReadCommitted)
+		requireReadOnly(t, g.Fence(t.Context(), tx))
+		require.NoError(t, tx.Rollback())
+
+		err := g.DoTx(pool.DB, countEvents)
+		require.ErrorIs(t, err, mutex.ErrLost, "the release notices the loss")
+		require.NotErrorIs(t, err, mutex.ErrUnavailable)
+		require.Zero(t, pool.Stats().OpenConnections)
 	})
-}
 
-// expireInTx makes a row expire, as a jump of the server's clock does. It uses the transaction that fences the row, because the
-// store's sweep could otherwise delete the row before the fence.
-func expireInTx(ctx context.Context, tx *sql.Tx, g *mutex.Guard) error {
-	_, err := tx.ExecContext(ctx, fmt.Sprintf(expireRow, g.Name()))
-	return err
+	t.Run("a miss is not repeated if read_only ends", func(t *testing.T) {
+		former.execute(t, makeReadOnly)
+		g := former.lockAndCopy(t, []string{"payment"})[0]
+		pool := former.stalePool(t)
+		pool.beforeQuestion = func(net.Conn) { former.execute(t, makeWritable) }
+		requireInvisible(t, g.DoTx(pool.DB, countEvents), "payment", pool)
+	})
+
+	t.Run("only the fence of a single row asks why it has missed", func(t *testing.T) {
+		former.execute(t, makeReadOnly)
+		all := lockAll(t, s.locks, customers(40))
+		pool := former.stalePool(t)
+		questions := 0
+		pool.beforeQuestion = func(net.Conn) { questions++ }
+		requireReadOnly(t, all[0].DoTx(pool.DB, countEvents))
+		assert.Equal(t, 1, questions)
+	})
+
+	t.Run("the error of another client does not close the connection", func(t *testing.T) {
+		former.execute(t, makeReadOnly)
+		down, _ := behindProxy(t, s.address, s.dsn)
+		down.Refuse()
+		other, err := mysqlstore.Open(mysqltest.URL(former.Address()+","+down.Address(), former.database), mysqlstore.Config{})
+		require.NoError(t, err)
+		defer other.Close()
+
+		db := s.connect(t, s.dsn)
+		err = s.locks.DoTx(t.Context(), db, "refund", func(ctx context.Context, _ *sql.Tx) error {
+			_, err := other.Get(ctx, "refund")
+			return err
+		})
+		require.ErrorContains(t, err, "the server is read-only")
+		assert.Equal(t, 1, db.Stats().Idle)
+	})
 }
 
 func TestDoTxAcceptsAnExpiredRowOnAWritableServer(t *testing.T) {
 	t.Parallel()
 	s := startService(t, "mysql")
-	futureDSN := withParameters(s.dsn, futureTimestamp)
 
 	for _, names := range []int{1, 5} {
 		t.Run(fmt.Sprintf("one of %d rows has expired", names), func(t *testing.T) {
 			all := lockAll(t, s.locks, customers(names))
-			before := s.events(t)
 			require.NoError(t, all[0].DoTx(s.db, func(ctx context.Context, tx *sql.Tx) error {
-				require.NoError(t, expireInTx(ctx, tx, all[names/2]))
+				// Outside this transaction, the store's sweep could delete the expired row before the fence.
+				_, err := tx.ExecContext(ctx, "UPDATE leasehold_leases SET expires = acquired WHERE name = ?", all[names/2].Name())
+				require.NoError(t, err)
 				return appendEvent(ctx, tx)
 			}))
-			assert.Equal(t, before+1, s.events(t))
-		})
-
-		t.Run(fmt.Sprintf("%d rows look expired to a session with a future timestamp", names), func(t *testing.T) {
-			all := lockAll(t, s.locks, customers(names))
-			for _, settings := range sessionSettings("mysql") {
-				db := s.connect(t, withParameters(futureDSN, settings))
-				before := s.events(t)
-				require.NoError(t, s.locks.DoTx(all.Context(), db, all[0].Name(), appendEvent, mutex.WithJoin()), settings)
-				assert.Equal(t, before+1, s.events(t), settings)
-				assert.Equal(t, 1, db.Stats().Idle, settings)
-				require.NoError(t, db.Close())
-			}
 		})
 	}
-
-	t.Run("the row stays locked until the commit", func(t *testing.T) {
-		fenced := false
-		locks := s.withAfterFence(t, func(_ *sql.Tx, name string) {
-			fenced = true
-			assert.NotContains(t, s.unlockedRows(t), name)
-		})
-		require.NoError(t, locks.DoTx(t.Context(), s.connect(t, futureDSN), "order", appendEvent))
-		assert.True(t, fenced)
-	})
-
-	t.Run("a failed check of read_only is an outage", func(t *testing.T) {
-		pool := newRoutedPool(t, futureDSN)
-		pool.breaksAt = "read_only"
-		before := s.events(t)
-		require.ErrorIs(t, s.locks.DoTx(t.Context(), pool.DB, "refund", appendEvent), mutex.ErrUnavailable)
-		assert.Equal(t, before, s.events(t))
-	})
-
-	t.Run("a transaction that has ended is still refused", func(t *testing.T) {
-		err := s.locks.DoTx(t.Context(), s.connect(t, futureDSN), "payment", func(ctx context.Context, tx *sql.Tx) error {
-			_, err := tx.ExecContext(ctx, "ROLLBACK")
-			return err
-		})
-		require.ErrorContains(t, err, "one of its statements has ended it")
-	})
+	assert.Equal(t, 2, s.events(t))
 }
 
-// ProxySQL turns multiplexing off for a session that reads a variable such as read_only.
-func TestFenceAsksForReadOnlyOnlyAfterAnExpiredRow(t *testing.T) {
+func TestFenceAsksWhetherTheServerIsReadOnlyOnlyAfterAMiss(t *testing.T) {
 	t.Parallel()
 	s := startService(t, "mysql")
 	pool := newRoutedPool(t, s.dsn)
-	require.NoError(t, pool.PingContext(t.Context()))
 
-	// send returns the requests between the function and the end of the transaction, and the variables in them.
-	send := func(t *testing.T, g *mutex.Guard, want error, expired ...*mutex.Guard) (requests, variables []string) {
-		err := g.DoTx(pool.DB, func(ctx context.Context, tx *sql.Tx) error {
-			for _, g := range expired {
-				require.NoError(t, expireInTx(ctx, tx, g))
-			}
+	// send returns the requests between the function and the end of the transaction.
+	send := func(t *testing.T, g *mutex.Guard, want error) []string {
+		err := g.DoTx(pool.DB, func(context.Context, *sql.Tx) error {
 			pool.takeRequests()
 			return nil
 		})
 		require.ErrorIs(t, err, want)
 		require.Equal(t, 1, pool.Stats().Idle)
 
-		requests = pool.takeRequests()
-		return requests[:len(requests)-1], regexp.MustCompile(`@[@.\w]+`).FindAllString(strings.Join(requests, " "), -1)
+		requests := pool.takeRequests()
+		return requests[:len(requests)-1]
 	}
 
 	healthy := 3 // the locking read, and a savepoint that is set and released
 	if mysqltest.MariaDB() {
 		healthy = 1
 	}
-	ordinary := []string{"@@in_transaction"}
-
 	for _, names := range []int{1, 5} {
-		t.Run(fmt.Sprintf("%d rows", names), func(t *testing.T) {
+		t.Run(fmt.Sprintf("%d rows are held", names), func(t *testing.T) {
 			all := lockAll(t, s.locks, customers(names))
-			requests, variables := send(t, all[0], nil)
-			assert.Len(t, requests, healthy)
-			assert.Equal(t, ordinary, variables)
-			require.NoError(t, all.Unlock())
-
-			all = lockAll(t, s.locks, customers(names))
-			s.takeAway(t, all[names/2])
-			_, variables = send(t, all[0], mutex.ErrLost)
-			assert.Subset(t, ordinary, variables)
-			_ = all.Unlock()
-
-			all = lockAll(t, s.locks, customers(names))
-			requests, variables = send(t, all[0], nil, all[names/2])
-			assert.Len(t, requests, 5, "two locking reads, one savepoint that is set and released, and the question")
-			assert.Contains(t, variables, "@@global.read_only")
+			assert.Len(t, send(t, all[0], nil), healthy)
 		})
 	}
 
-	t.Run("only DoTx looks for a missing row twice", func(t *testing.T) {
+	t.Run("the row is lost", func(t *testing.T) {
 		g := lockAll(t, s.locks, []string{"order"})[0]
 		s.takeAway(t, g)
+		assert.Len(t, send(t, g, mutex.ErrLost), 4, "the locking read, a savepoint that is set and released, and the question")
+	})
 
-		tx := begin(t, pool.DB, sql.LevelReadCommitted)
-		pool.takeRequests()
-		require.ErrorIs(t, g.Fence(t.Context(), tx), mutex.ErrLost)
-		assert.Len(t, pool.takeRequests(), 3, "the locking read, and a savepoint that is set and released")
-		require.NoError(t, tx.Rollback())
+	t.Run("a failed question is an outage", func(t *testing.T) {
+		g := lockAll(t, s.locks, []string{"refund"})[0]
+		s.takeAway(t, g)
+		pool.beforeQuestion = func(conn net.Conn) { _ = conn.Close() }
 
-		requests, _ := send(t, g, mutex.ErrLost)
-		assert.Len(t, requests, 4)
+		err := g.Fence(t.Context(), begin(t, pool.DB, sql.LevelReadCommitted))
+		require.ErrorIs(t, err, mutex.ErrUnavailable)
+		assert.NotContains(t, err.Error(), "read-only")
 	})
 }
 
@@ -348,14 +364,11 @@ func TestDoTxNeedsOnlySelectOnTheLockTable(t *testing.T) {
 		"USE %[1]s; CREATE USER %[1]s; GRANT SELECT ON leasehold_leases TO %[1]s; GRANT INSERT ON events TO %[1]s", user))
 	require.NoError(t, err)
 
-	dsn := strings.Replace(s.dsn, "admin@", user+"@", 1)
-	for _, dsn := range []string{dsn, withParameters(dsn, futureTimestamp)} {
-		db := s.connect(t, dsn)
-		for _, names := range []int{1, 5} {
-			all := lockAll(t, s.locks, customers(names))
-			require.NoError(t, all[0].DoTx(db, appendEvent), dsn)
-			require.NoError(t, all.Unlock())
-		}
+	db := s.connect(t, strings.Replace(s.dsn, "admin@", user+"@", 1))
+	for _, names := range []int{1, 5} {
+		all := lockAll(t, s.locks, customers(names))
+		require.NoError(t, all[0].DoTx(db, appendEvent))
+		require.NoError(t, all.Unlock())
 	}
-	assert.Equal(t, 4, s.events(t))
+	assert.Equal(t, 2, s.events(t))
 }

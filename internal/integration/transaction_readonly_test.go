@@ -46,7 +46,7 @@ func TestDoTxDiscardsAReadOnlyConnection(t *testing.T) {
 					return errors.Join(errors.New("not paid"), fmt.Errorf("insert: %w", appendEvent(ctx, tx)))
 				},
 			}
-			if driver != "mysql" { // its fence only takes a shared lock, which a read-only server allows
+			if driver != "mysql" { // its fence only takes a shared lock, which a read-only session allows
 				refusals["the fence"] = func(context.Context, *sql.Tx) error { return nil }
 			}
 

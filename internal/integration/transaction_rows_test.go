@@ -54,9 +54,6 @@ func (p preparing) QueryContext(ctx context.Context, query string, args ...any) 
 	return statement.QueryContext(ctx, args...)
 }
 
-// futureTimestamp is a parameter of a DSN with which every row looks expired to a session of MySQL or MariaDB.
-const futureTimestamp = "timestamp=2147483647"
-
 // sessionSettings returns parameters of a DSN that change how the server reads or plans a statement.
 func sessionSettings(driver string) []string {
 	mysql := []string{
@@ -66,7 +63,7 @@ func sessionSettings(driver string) []string {
 		"sql_mode=%27%27",
 		"sql_mode=%27ANSI,TRADITIONAL,NO_BACKSLASH_ESCAPES,ONLY_FULL_GROUP_BY,HIGH_NOT_PRECEDENCE,PAD_CHAR_TO_FULL_LENGTH%27",
 		"autocommit=0",
-		futureTimestamp,
+		"timestamp=2147483647", // every row looks expired
 		"sql_safe_updates=1&sql_select_limit=1&max_join_size=1000",
 		"sql_buffer_result=1&big_tables=1",
 		"optimizer_search_depth=1&optimizer_prune_level=0&eq_range_index_dive_limit=1",

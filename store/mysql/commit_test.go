@@ -87,7 +87,7 @@ func TestFenceThroughPreparedStatements(t *testing.T) {
 		require.ErrorIs(t, s.Fence(t.Context(), preparing{tx, texts}, grant), store.ErrLost)
 		require.NoError(t, tx.Rollback())
 	}
-	require.Len(t, texts, 3, "all grants share their texts")
+	require.Len(t, texts, 4, "all grants share their texts")
 }
 
 // withoutSetting is a transaction on a version of MariaDB that has no innodb_snapshot_isolation.

@@ -15,7 +15,7 @@ import (
 func (s *Server) Replica(t testing.TB, address string) *Server {
 	t.Helper()
 	replica := Start(t)
-	require.NoError(t, replica.follow(t.Context(), s, address))
+	require.NoError(t, replica.Replicate(t.Context(), s, address))
 	return replica
 }
 
@@ -31,10 +31,11 @@ func (s *Server) Follow(ctx context.Context, primary *Server, address string) er
 	if err := s.renew(); err != nil {
 		return err
 	}
-	return s.follow(ctx, primary, address)
+	return s.Replicate(ctx, primary, address)
 }
 
-func (s *Server) follow(ctx context.Context, primary *Server, address string) error {
+// Replicate makes a running server a read-only replica, as in a switchover. It keeps its data and its connections.
+func (s *Server) Replicate(ctx context.Context, primary *Server, address string) error {
 	host, port, err := net.SplitHostPort(cmp.Or(address, primary.Address()))
 	if err != nil {
 		return err
