@@ -223,7 +223,11 @@ func TestFenceOnAFormerPrimaryThatDoesNotReplicate(t *testing.T) {
 				return all[0].Fence(t.Context(), wrapper)
 			}
 
-			for range 2 {
+			// The statements are prepared under the first collation, and must keep working under the second.
+			for _, collation := range []string{"utf8mb4_general_ci", "utf8mb4_unicode_ci"} {
+				_, err := conn.ExecContext(t.Context(), "SET NAMES utf8mb4 COLLATE "+collation)
+				require.NoError(t, err)
+
 				former.execute(t, makeWritable)
 				require.NoError(t, fence())
 				former.execute(t, makeReadOnly)
@@ -255,7 +259,7 @@ func TestFenceOnAFormerPrimaryThatDoesNotReplicate(t *testing.T) {
 		require.Zero(t, pool.Stats().OpenConnections)
 	})
 
-	t.Run("a miss is not repeated if read_only ends", func(t *testing.T) {
+	t.Run("the fence of a single row is not repeated if read_only ends", func(t *testing.T) {
 		former.execute(t, makeReadOnly)
 		g := former.lockAndCopy(t, []string{"payment"})[0]
 		pool := former.stalePool(t)
@@ -263,21 +267,11 @@ func TestFenceOnAFormerPrimaryThatDoesNotReplicate(t *testing.T) {
 		requireInvisible(t, g.DoTx(pool.DB, countEvents), "payment", pool)
 	})
 
-	t.Run("only the fence of a single row asks why it has missed", func(t *testing.T) {
-		former.execute(t, makeReadOnly)
-		all := lockAll(t, s.locks, customers(40))
-		pool := former.stalePool(t)
-		questions := 0
-		pool.beforeQuestion = func(net.Conn) { questions++ }
-		requireReadOnly(t, all[0].DoTx(pool.DB, countEvents))
-		assert.Equal(t, 1, questions)
-	})
-
 	t.Run("the error of another client does not close the connection", func(t *testing.T) {
 		former.execute(t, makeReadOnly)
-		down, _ := behindProxy(t, s.address, s.dsn)
-		down.Refuse()
-		other, err := mysqlstore.Open(mysqltest.URL(former.Address()+","+down.Address(), former.database), mysqlstore.Config{})
+		relay, _ := behindProxy(t, former.Address(), mysqltest.DSN(former.Address(), former.database))
+		hosts := former.Address() + "," + relay.Address() // a store with one host would get the server's own error
+		other, err := mysqlstore.Open(mysqltest.URL(hosts, former.database), mysqlstore.Config{})
 		require.NoError(t, err)
 		defer other.Close()
 
@@ -342,6 +336,16 @@ func TestFenceAsksWhetherTheServerIsReadOnlyOnlyAfterAMiss(t *testing.T) {
 		g := lockAll(t, s.locks, []string{"order"})[0]
 		s.takeAway(t, g)
 		assert.Len(t, send(t, g, mutex.ErrLost), 4, "the locking read, a savepoint that is set and released, and the question")
+	})
+
+	t.Run("the search for a lost row asks only once", func(t *testing.T) {
+		all := lockAll(t, s.locks, customers(40))
+		s.takeAway(t, all[25])
+		questions := 0
+		pool.beforeQuestion = func(net.Conn) { questions++ }
+
+		send(t, all[0], mutex.ErrLost)
+		assert.Equal(t, 1, questions)
 	})
 
 	t.Run("a failed question is an outage", func(t *testing.T) {
