@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -18,6 +19,13 @@ func read(t *testing.T, file string) string {
 	text, err := os.ReadFile(filepath.Join(root, file))
 	require.NoError(t, err)
 	return strings.ReplaceAll(string(text), "\r\n", "\n")
+}
+
+// excerpt returns the first group of the pattern's first match.
+func excerpt(t *testing.T, text, pattern string) string {
+	found := regexp.MustCompile(pattern).FindStringSubmatch(text)
+	require.NotNil(t, found, "nothing matches %s in:\n%s", pattern, text)
+	return found[1]
 }
 
 // pages returns the Markdown files in the root, in the directories directly below it and in the examples, as paths from the root.

@@ -312,10 +312,3 @@ func (m machine) run(t *testing.T, script string) string {
 	t.Helper()
 	return m.expect(t, 0, script)
 }
-
-// excerpt returns the first group of the pattern's first match.
-func excerpt(t *testing.T, text, pattern string) string {
-	found := regexp.MustCompile(pattern).FindStringSubmatch(text)
-	require.NotNil(t, found, "nothing matches %s in:\n%s", pattern, text)
-	return found[1]
-}
