@@ -27,9 +27,9 @@ func (g *Guard) beginError(err error) error {
 	}
 
 	err = fmt.Errorf("guard: do %q: begin: %w%s", g.Name(), err, errtext.Omitted(err))
-	if errors.Is(err, store.ErrUnclear) {
-		// A statement that prepares the transaction has timed out. By default, ErrUnclear counts as a commit in doubt. No
-		// commit was sent, so record on the error that the call has only started.
+	if errors.Is(err, store.ErrUnclear) || errors.Is(err, dialect.ErrReadOnly) {
+		// Record on the error that the call has started. Otherwise a timeout would count as a commit in doubt, although none
+		// was sent. A read-only server would count as safe to retry, although the caller may have worked under its lock.
 		return progress.Mark(err, progress.Started)
 	}
 	return err

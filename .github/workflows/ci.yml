@@ -60,7 +60,7 @@ jobs:
       - run: |
           "$CONDA/bin/conda" create -y -p "$RUNNER_TEMP/mysql" --override-channels -c conda-forge mysql-server=8.4
           echo "LEASEHOLD_MYSQL_BIN=$RUNNER_TEMP/mysql/bin" >> "$GITHUB_ENV"
-      - run: go test -timeout 30m ./store/mysql
+      - run: go test -timeout 30m ./store/mysql ./internal/integration
       - run: go test -timeout 30m -run MySQL ./chaos_test ./compat_test ./cmd/leasehold
       - run: .ci/clusters
   others:

@@ -23,7 +23,8 @@ import (
 // routedPool is an application's pool that records its requests. It connects through a name that can move to another server.
 type routedPool struct {
 	*sql.DB
-	beforeQuestion func(net.Conn) // if it is set, it runs before a fence asks whether the server is read-only
+	beforeQuestion func(net.Conn) // if it is set, it runs before DoTx or a fence asks whether the server is read-only
+	dropsRollbacks bool           // the server never gets a ROLLBACK, and so stays silent
 
 	mu       sync.Mutex
 	address  string
@@ -85,6 +86,10 @@ func (c recordingConn) Write(packet []byte) (int, error) {
 	c.pool.mu.Lock()
 	c.pool.requests = append(c.pool.requests, request)
 	c.pool.mu.Unlock()
+
+	if c.pool.dropsRollbacks && request == "ROLLBACK" {
+		return len(packet), nil
+	}
 	return c.Conn.Write(packet)
 }
 
@@ -124,6 +129,16 @@ const (
 func (f formerPrimary) execute(t *testing.T, statements string) {
 	_, err := f.Ask(t.Context(), "USE "+f.database+";"+statements)
 	require.NoError(t, err, statements)
+}
+
+// demoteIn returns a function for DoTx that makes the server read-only. The server is writable until then, so only the fence can
+// notice the change.
+func (f formerPrimary) demoteIn(t *testing.T) sqlFunc {
+	f.execute(t, makeWritable)
+	return func(ctx context.Context, tx *sql.Tx) error {
+		f.execute(t, makeReadOnly)
+		return countEvents(ctx, tx)
+	}
 }
 
 // copyRow copies the row of a lock, as replication did before the switchover.
@@ -237,9 +252,8 @@ func TestFenceOnAFormerPrimaryThatDoesNotReplicate(t *testing.T) {
 	}
 
 	t.Run("it has no copy of the row", func(t *testing.T) {
-		former.execute(t, makeReadOnly)
 		pool := former.stalePool(t)
-		requireReadOnly(t, s.locks.DoTx(t.Context(), pool.DB, "invoice", countEvents))
+		requireReadOnly(t, s.locks.DoTx(t.Context(), pool.DB, "invoice", former.demoteIn(t)))
 		require.NoError(t, s.locks.DoTx(t.Context(), pool.DB, "invoice", countEvents, mutex.WithWait(0)))
 	})
 
@@ -253,18 +267,17 @@ func TestFenceOnAFormerPrimaryThatDoesNotReplicate(t *testing.T) {
 		requireReadOnly(t, g.Fence(t.Context(), tx))
 		require.NoError(t, tx.Rollback())
 
-		err := g.DoTx(pool.DB, countEvents)
+		err := g.DoTx(pool.DB, former.demoteIn(t))
 		require.ErrorIs(t, err, mutex.ErrLost, "the release notices the loss")
 		require.NotErrorIs(t, err, mutex.ErrUnavailable)
 		require.Zero(t, pool.Stats().OpenConnections)
 	})
 
 	t.Run("the fence of a single row is not repeated if read_only ends", func(t *testing.T) {
-		former.execute(t, makeReadOnly)
 		g := former.lockAndCopy(t, []string{"payment"})[0]
 		pool := former.stalePool(t)
 		pool.beforeQuestion = func(net.Conn) { former.execute(t, makeWritable) }
-		requireInvisible(t, g.DoTx(pool.DB, countEvents), "payment", pool)
+		requireInvisible(t, g.DoTx(pool.DB, former.demoteIn(t)), "payment", pool)
 	})
 
 	t.Run("the error of another client does not close the connection", func(t *testing.T) {
@@ -282,6 +295,24 @@ func TestFenceOnAFormerPrimaryThatDoesNotReplicate(t *testing.T) {
 		})
 		require.ErrorContains(t, err, "the server is read-only")
 		assert.Equal(t, 1, db.Stats().Idle)
+	})
+
+	testCheckBeforeTheFunction(t, former)
+
+	t.Run("it has only innodb_read_only", func(t *testing.T) { // this comes last, because the server stays read-only
+		former.execute(t, makeWritable)
+		single := former.lockAndCopy(t, []string{"archive"})
+		several := former.lockAndCopy(t, customers(5))
+		require.NoError(t, former.RestartWith("--innodb-read-only"))
+
+		for _, all := range []mutex.Guards{single, several} {
+			pool := former.stalePool(t)
+			tx := begin(t, pool.DB, sql.LevelReadCommitted)
+			requireReadOnly(t, all[0].Fence(t.Context(), tx))
+			require.NoError(t, tx.Rollback())
+
+			requireReadOnly(t, all[0].DoTx(pool.DB, notCalled(t)))
+		}
 	})
 }
 
@@ -342,9 +373,11 @@ func TestFenceAsksWhetherTheServerIsReadOnlyOnlyAfterAMiss(t *testing.T) {
 		all := lockAll(t, s.locks, customers(40))
 		s.takeAway(t, all[25])
 		questions := 0
-		pool.beforeQuestion = func(net.Conn) { questions++ }
-
-		send(t, all[0], mutex.ErrLost)
+		for _, request := range send(t, all[0], mutex.ErrLost) {
+			if isQuestion(request) {
+				questions++
+			}
+		}
 		assert.Equal(t, 1, questions)
 	})
 

@@ -59,9 +59,9 @@ type sqlFunc = func(context.Context, *sql.Tx) error
 
 // fencedTx runs a function in a transaction, and commits it under a lock.
 type fencedTx struct {
-	name      string
-	run       func(*sql.DB, sqlFunc) error
-	keepsConn bool // the connection belongs to the caller, so it stays open after a failure
+	name   string
+	run    func(*sql.DB, sqlFunc) error
+	manual bool // the caller manages the transaction, so only the fence checks the server, and the connection stays open
 }
 
 // fencedTxs returns the ways to fence a transaction. single and several are locks that outlast the calls.
@@ -77,7 +77,9 @@ func (r *replicated) fencedTxs(t *testing.T, single, several mutex.Guards) []fen
 			require.NoError(t, err)
 			return fn(ctx, tx)
 		})
-		require.NoError(t, inner.Unlock())
+		if inner != nil {
+			require.NoError(t, inner.Unlock())
+		}
 		return err
 	}
 
@@ -101,11 +103,25 @@ func (r *replicated) fencedTxs(t *testing.T, single, several mutex.Guards) []fen
 		{name: "DoTx that joins a LockAll", run: doTx(several.Context(), several[0].Name(), mutex.WithJoin())},
 		{name: "DoTx under an outer lock", run: doTx(single.Context(), "order")},
 		{name: "DoTx with an inner lock", run: withInnerLock},
-		{name: "Fence", run: fence(single[0], plain), keepsConn: true},
-		{name: "Fence of a LockAll", run: fence(several[0], plain), keepsConn: true},
-		{name: "prepared Fence", run: fence(single[0], prepared), keepsConn: true},
-		{name: "prepared Fence of a LockAll", run: fence(several[0], prepared), keepsConn: true},
+		{name: "Fence", run: fence(single[0], plain), manual: true},
+		{name: "Fence of a LockAll", run: fence(several[0], plain), manual: true},
+		{name: "prepared Fence", run: fence(single[0], prepared), manual: true},
+		{name: "prepared Fence of a LockAll", run: fence(several[0], prepared), manual: true},
 	}
+}
+
+// accounts has a user who can bypass read_only, and one who cannot.
+var accounts = []struct {
+	user   string
+	work   sqlFunc
+	writes int
+}{
+	{"admin", appendEvent, 1},
+	{"ordinary", countEvents, 0},
+}
+
+func (r *replicated) poolOn(t *testing.T, server *mysqltest.Server, user string) *routedPool {
+	return newRoutedPool(t, user+"@tcp("+server.Address()+")/"+r.database)
 }
 
 // The former primary has a live copy of each row. It would commit the writes of the privileged account, and allows the
@@ -118,14 +134,7 @@ func TestNoFencePassesOnAFormerPrimaryThatReplicates(t *testing.T) {
 	ways := r.fencedTxs(t, single, several)
 	events := 0
 
-	for _, account := range []struct {
-		user   string
-		work   sqlFunc
-		writes int
-	}{
-		{"admin", appendEvent, 1},
-		{"ordinary", countEvents, 0},
-	} {
+	for _, account := range accounts {
 		work := func(ctx context.Context, tx *sql.Tx) error {
 			require.NoError(t, r.replica.CatchUp(ctx, r.primary)) // the replica gets the rows of all locks
 			return account.work(ctx, tx)
@@ -133,7 +142,7 @@ func TestNoFencePassesOnAFormerPrimaryThatReplicates(t *testing.T) {
 
 		pools := make([]*routedPool, len(ways))
 		for i, way := range ways {
-			pools[i] = newRoutedPool(t, account.user+"@tcp("+r.primary.Address()+")/"+r.database)
+			pools[i] = r.poolOn(t, r.primary, account.user)
 			require.NoError(t, way.run(pools[i].DB, work), way.name)
 			events += account.writes
 		}
@@ -144,10 +153,12 @@ func TestNoFencePassesOnAFormerPrimaryThatReplicates(t *testing.T) {
 			pool := pools[i]
 			pool.moveTo(r.primary.Address())
 
-			requireReadOnly(t, way.run(pool.DB, work))
-			if way.keepsConn {
+			if way.manual {
+				requireReadOnly(t, way.run(pool.DB, work))
 				require.Equal(t, 1, pool.Stats().Idle)
 				pool.SetMaxIdleConns(0)
+			} else {
+				requireReadOnly(t, way.run(pool.DB, notCalled(t)))
 			}
 			require.Zero(t, pool.Stats().OpenConnections)
 
@@ -161,4 +172,60 @@ func TestNoFencePassesOnAFormerPrimaryThatReplicates(t *testing.T) {
 
 	assert.NoError(t, single.Unlock(), "the failures do not cost the lock")
 	assert.NoError(t, several.Unlock())
+}
+
+// The client knows only the primary, so the replica can change its role without disturbing the locks.
+func TestServerChangesItsRoleDuringATransaction(t *testing.T) {
+	t.Parallel()
+	r := startReplicated(t)
+	r.locks = open(t, mysqltest.URL(r.primary.Address(), r.database), leasehold.Config{})
+	setRole := func(t *testing.T, statement string) {
+		_, err := r.replica.Ask(t.Context(), statement)
+		require.NoError(t, err)
+	}
+
+	t.Run("it is demoted", func(t *testing.T) {
+		single := lockAll(t, r.locks, []string{"leader"})
+		several := lockAll(t, r.locks, customers(5))
+		for _, account := range accounts {
+			work := func(ctx context.Context, tx *sql.Tx) error {
+				require.NoError(t, r.replica.CatchUp(ctx, r.primary)) // the replica gets the rows of all locks
+				err := account.work(ctx, tx)
+				setRole(t, makeReadOnly)
+				return err
+			}
+
+			for _, way := range r.fencedTxs(t, single, several) {
+				t.Log(account.user, way.name)
+				setRole(t, makeWritable)
+				pool := r.poolOn(t, r.replica, account.user)
+
+				err := way.run(pool.DB, work)
+				requireReadOnly(t, err)
+				require.ErrorContains(t, err, "guard: fence")
+				require.Equal(t, way.manual, pool.Stats().OpenConnections > 0)
+			}
+		}
+		r.requireEvents(t, 0)
+	})
+
+	t.Run("it lags, and is promoted", func(t *testing.T) {
+		setRole(t, makeReadOnly)
+		resume, err := r.replica.Stall(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, r.locks.DoTx(t.Context(), r.poolOn(t, r.primary, "admin").DB, "invoice", appendEvent))
+
+		// The function would see no event, and its fence would then find the row on a writable server.
+		err = r.locks.DoTx(t.Context(), r.poolOn(t, r.replica, "admin").DB, "invoice", func(ctx context.Context, tx *sql.Tx) error {
+			require.NoError(t, countEvents(ctx, tx))
+			require.NoError(t, resume())
+			require.NoError(t, r.replica.CatchUp(ctx, r.primary))
+			setRole(t, makeWritable)
+			return appendEvent(ctx, tx)
+		})
+		requireReadOnly(t, err)
+
+		require.NoError(t, resume())
+		r.requireEvents(t, 1)
+	})
 }

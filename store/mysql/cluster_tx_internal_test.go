@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
+	"github.com/aaravsoft/leasehold/internal/testkit/emptydb"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -21,5 +22,15 @@ func TestInvisibleGrantSuggestsAFormerPrimaryInEveryCluster(t *testing.T) {
 			assert.ErrorContains(t, err, cause)
 			assert.True(t, isReadOnly(err), "DoTx must close its connection after: %v", err)
 		}
+	}
+}
+
+// The transaction's database fails every statement, so a check that returns nil has sent none.
+func TestOnlyAMultiPrimaryClusterSkipsTheCheckOfItsServer(t *testing.T) {
+	for c, checked := range map[cluster]bool{noCluster: true, onePrimary: true, severalPrimaries: false, galera: false} {
+		s := &Store{seen: new(seenCluster)}
+		s.seen.note(c)
+		err := s.checkServer(t.Context(), emptydb.Begin(t))
+		assert.Equal(t, checked, err != nil, "cluster %d: %v", c, err)
 	}
 }

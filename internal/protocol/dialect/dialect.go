@@ -40,6 +40,10 @@ type Rules struct {
 	// Begin replaces conn.BeginTx, unless it is nil. After an error the connection must not be used again.
 	Begin func(ctx context.Context, conn *sql.Conn, options *sql.TxOptions) (*sql.Tx, error)
 
+	// CheckServer is the first step inside a transaction, unless it is nil. It returns an error if the application's function
+	// must not run on that server.
+	CheckServer func(ctx context.Context, tx any) error
+
 	// Restore is called before a transaction begins, unless it is nil. It returns the statement that undoes what a transaction
 	// at this level leaves behind in the session, or "" if it leaves nothing.
 	Restore func(ctx context.Context, conn *sql.Conn, level sql.IsolationLevel) (statement string, _ error)
@@ -104,8 +108,15 @@ func (d Rules) Refused(commit error) bool {
 	return hasSQLState(commit, postgresRefusals...) || refusedByOtherDriver(commit)
 }
 
+// ErrReadOnly is the cause of a fence or a [Rules.CheckServer] that has failed on a read-only server, and makes DoTx close its
+// connection. The errors of a store's own connections must not wrap it, because the function may get one from another client.
+var ErrReadOnly = errors.New("the transaction's server is read-only: retry on a new connection to the primary")
+
 // IsReadOnly reports whether err suggests that the server is read-only, as a former primary is. err may be nil.
 func (d Rules) IsReadOnly(err error) bool {
+	if errors.Is(err, ErrReadOnly) {
+		return true
+	}
 	if d.ReadOnly != nil {
 		return d.ReadOnly(err)
 	}

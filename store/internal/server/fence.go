@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
 	"github.com/aaravsoft/leasehold/store"
 )
 
@@ -37,6 +38,14 @@ func (s *Server) Elsewhere() error {
 	return fmt.Errorf("%w transaction: it is on another database than the leases in %s: "+
 		"keep them in the database that the transaction changes",
 		store.ErrInvalid, s.primary.Table)
+}
+
+// CheckWritable turns the result of a query that asks whether a server is writable into nil, [dialect.ErrReadOnly] or err.
+func CheckWritable(isWritable bool, err error) error {
+	if err == nil && !isWritable {
+		return dialect.ErrReadOnly
+	}
+	return err
 }
 
 // MaxVerdict limits the read that explains a failed fence. A limit is needed if the application shares its pool with the
