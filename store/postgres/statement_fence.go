@@ -43,7 +43,15 @@ FOR KEY SHARE OF l`
 			THEN set_config('idle_in_transaction_session_timeout', $4::int::text, true)
 		END)
 	FROM generate_subscripts(ARRAY[1], 1)
+	WHERE ` + writable + `
 )`
+
+	// writable makes a fence miss its rows on a primary that was made read-only for a cutover. The setting itself stops neither
+	// a transaction that began earlier, nor one that began with READ WRITE, as those of lib/pq do.
+	writable = `current_setting('default_transaction_read_only') = 'off'`
+
+	// writableSQL tells why a fence has missed a row.
+	writableSQL = `SELECT ` + writable
 
 	// fenceAllSQL runs the query of fenceSQL for each of $5 grants. That query returns only a row that it has locked, and
 	// at most one. So the count is $5 only if every row is locked, and otherwise the result is empty.
