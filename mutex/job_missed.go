@@ -14,7 +14,7 @@ import (
 //
 // A tick is missed unless the job's history has a success for it, for a later tick, or for a run without a tick that began
 // after it. So a job that is paused, has never run or keeps no history misses its ticks. The age of a tick is measured by the
-// database's clock.
+// database's clock. A success that is dated over five minutes ahead of that clock counts only for its own tick.
 //
 // If the history cannot be read, missed is false, and the error says why. During an outage it matches [ErrUnavailable]. If
 // [Client.OncePerTick] would reject s, or if within is not positive, the error matches [ErrInvalid], even during an outage. A

@@ -155,6 +155,68 @@ func TestCheckWarnsBeforeAHistoryExpires(t *testing.T) {
 	})
 }
 
+func TestSuccessFromTheFutureSilencesNoMonitor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const day, year = 24 * time.Hour, 365 * 24 * time.Hour
+		const ignored = "; runs that are dated in the future do not count"
+		st := memory.New()
+		locks := must(mutex.New(st, mutex.Config{}))
+		defer locks.Close(context.Background())
+
+		daily := expect(t, "CRON_TZ=UTC @daily", time.Hour)
+		recently := expectation{within: 2 * time.Hour}
+		run := func(result error) {
+			ran, _ := locks.OncePerTick(t.Context(), "job", daily.schedule, func(context.Context) error { return result })
+			require.True(t, ran)
+			time.Sleep(time.Hour)
+		}
+		assertChecked := func(want expectation, wantCode int, pattern string) {
+			t.Helper()
+			code, text := checked(t, st, want)
+			assert.Equal(t, wantCode, code)
+			assert.Regexp(t, `^"job" `+pattern+"\n$", text)
+		}
+		missed := func() bool {
+			_, missed, err := locks.MissedTick(t.Context(), "job", daily.schedule, daily.within)
+			require.NoError(t, err)
+			return missed
+		}
+
+		st.Step(year)
+		require.NoError(t, locks.Do(t.Context(), "job", func(context.Context) error { return nil }, mutex.WithHistory(30*day)))
+		time.Sleep(time.Second)
+		st.Step(-year)
+		time.Sleep(time.Hour)
+		assertChecked(daily, codeNoMatch, "has not succeeded for the tick of 2000-01-01T00:00:00Z"+ignored)
+		assertChecked(recently, codeNoMatch, "has not succeeded within 2h"+ignored)
+		assert.True(t, missed())
+
+		st.Step(year)
+		run(nil)
+		st.Step(-year)
+		assertChecked(daily, 0, "has succeeded for the tick of 2000-01-01T00:00:00Z")
+		assert.False(t, missed(), "the record names this very tick")
+
+		for range 2 * jobs.Kept {
+			time.Sleep(day - time.Hour)
+			run(nil)
+			assertChecked(daily, 0, "succeeded 1h ago, which covers the tick of .*")
+			assertChecked(recently, 0, "succeeded 1h ago")
+			assert.False(t, missed())
+		}
+
+		time.Sleep(10 * day)
+		assertChecked(daily, codeNoMatch, "has not succeeded for the tick of 2000-01-31T00:00:00Z"+ignored+
+			"; last run, for the tick of 2000-01-21T00:00:00Z: succeeded.*")
+		assertChecked(recently, codeNoMatch, "has not succeeded within 2h"+ignored+"; it has not run since it succeeded 10d.* ago")
+		assert.True(t, missed())
+
+		run(errors.New("the disk is full"))
+		assertChecked(recently, codeNoMatch, "has not succeeded within 2h"+ignored+`; last run: failed \(the disk is full\).*`)
+		assert.Len(t, must(locks.History(t.Context(), "job")), jobs.Kept+2, "the history still shows both runs")
+	})
+}
+
 func TestShowFollowsTheLastTick(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := memory.New()
