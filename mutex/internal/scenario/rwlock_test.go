@@ -164,7 +164,11 @@ func TestRWLockCalls(t *testing.T) {
 			both := []func(context.Context, func(context.Context) error, ...Option) error{l.Read, l.Write}
 			for _, outer := range both {
 				for _, inner := range both {
-					require.ErrorIs(t, outer(ctx, func(ctx context.Context) error { return inner(ctx, workFor(0)) }), ErrNested)
+					err := outer(ctx, func(ctx context.Context) error { return inner(ctx, workFor(0)) })
+					require.ErrorIs(t, err, ErrNested)
+					require.ErrorIs(t, err, ErrInvalid)
+					require.ErrorContains(t, err, "call the function directly, and if it writes, make the outer call a Write")
+					require.NotContains(t, err.Error(), "WithJoin")
 				}
 				require.ErrorIs(t, outer(ctx, nil), ErrInvalid)
 				require.ErrorIs(t, outer(ctx, workFor(0), WithJoin()), ErrInvalid)
@@ -174,6 +178,21 @@ func TestRWLockCalls(t *testing.T) {
 				require.ErrorIs(t, l.Write(ctx, workFor(0)), ErrInvalid)
 			}
 			require.Zero(t, r.at())
+		},
+		"another goroutine can wait with its own context, as the refusal advises": func(t *testing.T, _ *rig, open func() catalog) {
+			l := open()
+			both := []func(context.Context, func(context.Context) error, ...Option) error{l.Read, l.Write}
+			for _, outer := range both {
+				for _, inner := range both {
+					result := make(chan error, 1)
+					require.NoError(t, outer(ctx, func(context.Context) error {
+						go func() { result <- inner(ctx, workFor(0)) }()
+						time.Sleep(time.Second)
+						return nil
+					}))
+					require.NoError(t, <-result)
+				}
+			}
 		},
 		"many readers get in between two writes of a loop": func(t *testing.T, r *rig, open func() catalog) {
 			r.faults.Add(faultstore.Fault{Ops: faultstore.All, Delay: 4 * time.Millisecond})
