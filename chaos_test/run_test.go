@@ -289,18 +289,34 @@ func (r *run) probe(ctx context.Context, st store.Store) error {
 	// is longer, because the machine may be busy.
 	ttl := slices.Max(r.ttls)
 	within, own := ttl+time.Second+r.moment, ttl
-	if r.topology != nil && r.topology.limits().timers > 0 { // on servers, in real time
-		own *= 10 // a busy machine may respond too slowly for a short lease, although the name is free
+	if r.onServers() {
+		own = max(time.Minute, 10*ttl) // the timeouts of a short lease would be too short for a busy machine
 	}
 	for i := range r.names + r.burst + r.crowdNames() {
-		g, err := end.Lock(ctx, fmt.Sprintf("lock-%d", i), own, within)
+		r.probeName(ctx, end, fmt.Sprintf("lock-%d", i), own, within)
+	}
+	// On a busy machine, the faults of a short run may spoil all of its bursts, so one more follows without faults.
+	r.lockTogether(ctx, end, max(own, 10*ttl), within, func(*history.Guard) {})
+	return end.Close(ctx)
+}
+
+// onServers reports whether the run uses servers, and therefore real time.
+func (r *run) onServers() bool { return r.topology != nil && r.topology.limits().timers > 0 }
+
+// probeName acquires one lock, and gives up if it is still held after the wait. A server that has not responded by then has said
+// nothing about the lock, because the machine may be busy. Only ctx limits the wait for such a server.
+func (r *run) probeName(ctx context.Context, c *history.Client, name string, ttl, wait time.Duration) {
+	for ctx.Err() == nil {
+		g, err := c.Lock(ctx, name, ttl, wait)
 		if err == nil {
 			g.Unlock()
 		}
+
+		undecided := r.onServers() && errors.Is(err, store.ErrUnavailable)
+		if !undecided {
+			return
+		}
 	}
-	// On a busy machine, the faults of a short run may spoil all of its bursts, so one more follows without faults.
-	r.lockTogether(ctx, end, 10*ttl, within, func(*history.Guard) {})
-	return end.Close(ctx)
 }
 
 // resource is protected by a lock. It remembers the greatest token that it has seen.

@@ -15,7 +15,8 @@ func TestUntrustedReplicaIsNamed(t *testing.T) {
 	replica := simtest.Run(t, mssqlsim.Options{})
 	target := withoutPassword(t, replica.DSNFor("app", secret, "encrypt=true"))
 
-	code, out, errs := inProcess(t, env, "run", "job", "-n", "--ttl", "3s", "--replica", target, "--", "echo", "never")
+	// The run takes 15 s. A shorter --ttl would save time, but would also shorten the timeout of the TLS handshake.
+	code, out, errs := inProcess(t, env, "run", "job", "-n", "--replica", target, "--", "echo", "never")
 	assert.Equal(t, codeMisconfigured, code, errs)
 	assert.Empty(t, out)
 	assert.Regexp(t, "replica "+replica.Wire.Addr().String()+": .*certificate is not trusted", errs)
