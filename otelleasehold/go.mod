@@ -6,7 +6,7 @@ go 1.27.1
 replace github.com/aaravsoft/leasehold => ../
 
 require (
-	github.com/aaravsoft/leasehold v0.0.0-20270109173422-1e836e2854c9
+	github.com/aaravsoft/leasehold v0.0.0-20270109230359-89897af58c84
 	github.com/prometheus/client_golang v1.25.0
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/otel v1.48.0
