@@ -27,9 +27,9 @@ func digest(request string) string {
 }
 
 // A rule with multiplex = 2 lets ProxySQL share the connection of a session although a request has an @. That is right for a
-// fence, but a batch that sets user variables must keep its connection.
+// fence, but a batch that sets user variables must keep its connection. With apply = 1, no later rule can cache a fence.
 func TestRuleForProxySQLMatchesEachFenceAndNoBatch(t *testing.T) {
-	rule := regexp.MustCompile("(?i)" + excerpt(t, read(t, "docs/mysql.md"), `VALUES \(3, 1, '(.*)', 2, 0\);`))
+	rule := regexp.MustCompile("(?i)" + excerpt(t, read(t, "docs/mysql.md"), `VALUES \(3, 1, '(.*)', 2, 1\);`))
 	before, rest, found := strings.Cut(read(t, "store/mysql/statements.sql"), "-- Fences, which run on the application's connection\n")
 	require.True(t, found)
 	fences, after, found := strings.Cut(rest, "-- Connecting and setting up\n")
@@ -42,7 +42,7 @@ func TestRuleForProxySQLMatchesEachFenceAndNoBatch(t *testing.T) {
 			matched++
 		}
 	}
-	assert.Equal(t, 8, matched, "seven locking reads, and the question after a miss")
+	assert.Equal(t, 8, matched, "seven locking reads, and the question whether the server is read-only")
 
 	batches := 0
 	for batch := range strings.SplitSeq(before+after, "\n\n") {
