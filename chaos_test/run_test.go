@@ -303,16 +303,20 @@ func (r *run) probe(ctx context.Context, st store.Store) error {
 // onServers reports whether the run uses servers, and therefore real time.
 func (r *run) onServers() bool { return r.topology != nil && r.topology.limits().timers > 0 }
 
-// probeName acquires one lock, and gives up if it is still held after the wait. A server that has not responded by then has said
-// nothing about the lock, because the machine may be busy. Only ctx limits the wait for such a server.
+// maxProbes limits the waits for one name on a server that does not respond.
+const maxProbes = 4
+
+// probeName acquires one lock, and gives up if it is still held, or blocked by a transaction, after the wait. A server that has
+// reported neither by then gets more time, because the machine may be busy.
 func (r *run) probeName(ctx context.Context, c *history.Client, name string, ttl, wait time.Duration) {
-	for ctx.Err() == nil {
+	for range maxProbes {
 		g, err := c.Lock(ctx, name, ttl, wait)
 		if err == nil {
 			g.Unlock()
 		}
 
-		undecided := r.onServers() && errors.Is(err, store.ErrUnavailable)
+		failure, unavailable := errors.AsType[*store.UnavailableError](err)
+		undecided := r.onServers() && unavailable && !failure.Busy
 		if !undecided {
 			return
 		}
