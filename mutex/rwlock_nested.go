@@ -25,9 +25,9 @@ func (l *RWLock) checkNesting(ctx, carrier context.Context, o options) error {
 			return err
 		}
 		if !elsewhere { // the text of ErrNested advises WithJoin, which an RWLock refuses
-			return link.Nested("lock: the context shows that the caller is inside a Read or Write of this lock; " +
+			return link.Nested("lock: the context shows that the caller already holds this lock; " +
 				"call the function directly, and if it writes, make the outer call a Write; " +
-				"to wait for the lock in another goroutine, pass a context that is not derived from the outer call's")
+				"to wait for the lock in another goroutine, pass a context that is not derived from the outer function's")
 		}
 	}
 	return nil

@@ -64,9 +64,9 @@ type postgresTx struct {
 	manual bool // the caller manages the transaction, so the connection stays open
 }
 
-func (s *service) postgresTxs(dsn string) []postgresTx {
+func (s *service) postgresTxs(dsn func(*testing.T) string) []postgresTx {
 	doTx := func(t *testing.T, g *mutex.Guard, work script) (bool, error) {
-		db := s.connect(t, dsn)
+		db := s.connect(t, dsn(t))
 		err := s.locks.DoTx(g.Context(), db, g.Name(), func(ctx context.Context, tx *sql.Tx) error {
 			return work(execIn(ctx, tx))
 		}, mutex.WithJoin())
@@ -75,7 +75,8 @@ func (s *service) postgresTxs(dsn string) []postgresTx {
 
 	doTxWithPgx := func(t *testing.T, g *mutex.Guard, work script) (bool, error) {
 		var conn *pgx.Conn
-		err := mutexpgx.DoTx(g.Context(), s.locks, singleConnection(t, dsn, nil), g.Name(), func(ctx context.Context, tx pgx.Tx) error {
+		pool := singleConnection(t, dsn(t), nil)
+		err := mutexpgx.DoTx(g.Context(), s.locks, pool, g.Name(), func(ctx context.Context, tx pgx.Tx) error {
 			conn = tx.Conn()
 			return work(func(statement string) error {
 				_, err := tx.Exec(ctx, statement)
@@ -87,7 +88,7 @@ func (s *service) postgresTxs(dsn string) []postgresTx {
 	}
 
 	fence := func(t *testing.T, g *mutex.Guard, work script) (bool, error) {
-		db := s.connect(t, dsn)
+		db := s.connect(t, dsn(t))
 		tx := begin(t, db, sql.LevelDefault)
 		require.NoError(t, work(execIn(t.Context(), tx)))
 
@@ -113,14 +114,17 @@ func execIn(ctx context.Context, tx *sql.Tx) func(string) error {
 func TestNoFencePassesDuringACutover(t *testing.T) {
 	t.Parallel()
 	s, server := startCutover(t)
-	t.Run("direct", func(t *testing.T) { testCutover(t, s, server, s.dsn) })
+	t.Run("direct", func(t *testing.T) {
+		testCutover(t, s, server, func(*testing.T) string { return s.dsn })
+	})
 	t.Run("PgBouncer", func(t *testing.T) {
 		pace.Long(t)
-		testCutover(t, s, server, server.Bouncer(t)+"&default_query_exec_mode=cache_describe")
+		// Each transaction gets a new PgBouncer. Since 1.26, it restores the value of the setting that it saw first.
+		testCutover(t, s, server, func(t *testing.T) string { return server.Bouncer(t) + "&default_query_exec_mode=cache_describe" })
 	})
 }
 
-func testCutover(t *testing.T, s *service, server *pgtest.Server, dsn string) {
+func testCutover(t *testing.T, s *service, server *pgtest.Server, dsn func(*testing.T) string) {
 	const (
 		insert    = "INSERT INTO events (n) VALUES (1)"
 		readWrite = "SET TRANSACTION READ WRITE" // lib/pq begins each transaction like this
