@@ -1,8 +1,11 @@
 package mysql
 
 import (
+	"context"
+	"errors"
 	"testing"
 
+	"github.com/go-sql-driver/mysql"
 	"github.com/stretchr/testify/assert"
 
 	"github.com/aaravsoft/leasehold/internal/protocol/dialect"
@@ -33,4 +36,16 @@ func TestOnlyAMultiPrimaryClusterSkipsTheCheckOfItsServer(t *testing.T) {
 		err := s.checkServer(t.Context(), emptydb.Begin(t))
 		assert.Equal(t, checked, err != nil, "cluster %d: %v", c, err)
 	}
+}
+
+func TestOnlyAnUnknownErrorSuggestsAnotherDriver(t *testing.T) {
+	unknown := errors.New("unrecognized token")
+	assert.True(t, isForeign(t.Context(), unknown))
+	for _, err := range []error{nil, &mysql.MySQLError{Number: 1047}, mysql.ErrInvalidConn} {
+		assert.False(t, isForeign(t.Context(), err), err)
+	}
+
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	assert.False(t, isForeign(canceled, unknown))
 }
