@@ -103,7 +103,7 @@ func TestCheckOfAWritableServer(t *testing.T) {
 		pool := newRoutedPool(t, s.dsn)
 		pool.beforeQuestion = func(conn net.Conn) { _ = conn.Close() }
 		err := s.locks.DoTx(t.Context(), pool.DB, "order", notCalled(t))
-		assert.Equal(t, http.StatusServiceUnavailable, statusOf(t, err))
+		require.Equal(t, http.StatusServiceUnavailable, statusOf(t, err))
 		assert.NotErrorIs(t, err, mutex.ErrUnclear)
 		assert.NotContains(t, err.Error(), "read-only")
 		assert.Zero(t, pool.Stats().OpenConnections)
