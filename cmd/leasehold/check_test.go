@@ -214,6 +214,13 @@ func TestSuccessFromTheFutureSilencesNoMonitor(t *testing.T) {
 		run(errors.New("the disk is full"))
 		assertChecked(recently, codeNoMatch, "has not succeeded within 2h"+ignored+`; last run: failed \(the disk is full\).*`)
 		assert.Len(t, must(locks.History(t.Context(), "job")), jobs.Kept+2, "the history still shows both runs")
+
+		time.Sleep(day)
+		must(locks.OncePerTick(t.Context(), "job", daily.schedule, func(context.Context) error {
+			time.Sleep(time.Minute)
+			assertChecked(recently, codeNoMatch, ".*"+ignored+"; last run: running.*; last failure: failed.*")
+			return nil
+		}))
 	})
 }
 
