@@ -85,14 +85,12 @@ func TestRoundTrips(t *testing.T) {
 	for _, kind := range meteredServers {
 		t.Run(kind.name, func(t *testing.T) {
 			m := kind.start(t).behindProxy(t)
-			want := map[string]int{"bare": 2, "lock": 2, "refusal": 1, "renewal": 1, "DoTx": 7, "reading DoTx": 7}
+			want := map[string]int{"bare": 2, "lock": 2, "refusal": 1, "renewal": 1, "DoTx": 8, "reading DoTx": 8}
 			switch {
 			case kind.name == "postgres":
-				want["DoTx"] = 6
+				want["DoTx"], want["reading DoTx"] = 6, 7
 			case kind.name == "mysql" && !mysqltest.MariaDB():
-				want["DoTx"], want["reading DoTx"] = 9, 9
-			case kind.name == "sqlserver":
-				want["DoTx"], want["reading DoTx"] = 8, 8
+				want["DoTx"], want["reading DoTx"] = 10, 10
 			}
 			for name, call := range loneCalls(t, m) {
 				// A sweep, or a ping on a busy machine, can only add round trips, so the minimum is the call's own.
